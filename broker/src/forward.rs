@@ -28,7 +28,7 @@ use crate::wire::{self, Handled, answered, headers, later, refuse, with_send_fie
 use forwarding::ForwardRefusal;
 use forwarding::remoting::Relayed;
 use forwarding::treatment::{RequestKind, Treatment};
-use ha::{Refusal, Role};
+use ha::{Gate, Role};
 use line::{Place, Stage};
 use messaging::produce::Stored;
 use messaging::{Broker, Eventual, OperationError, Outcome};
@@ -38,7 +38,7 @@ use node::unique_key;
 use proto::code::response;
 use proto::forward::{BY_OUTSIDER, ForwardHeader, ForwardOutcome, Repeat};
 use proto::remoting::{Frame, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
-use proto::{Epoch, Millis, properties};
+use proto::{Epoch, Millis, batch, properties};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,7 +138,7 @@ impl ClientRequest {
         self.forward_header.map_or(self.connection().peer, |it| it.born_host)
     }
 
-    /// The epoch that the request names, if a relay has passed it on.
+    /// A request makes one *hop* at most. This is the epoch that it names, if a relay has passed it on.
     pub fn hop(&self) -> Option<Epoch> {
         self.forward_header.map(|header| header.epoch)
     }
@@ -183,12 +183,12 @@ fn location(broker: &Broker) -> (Location, Epoch) {
         let role = broker.role.borrow();
         (role.master_epoch, role.role == Role::Master)
     };
-    let location = match broker.replication.admit() {
+    let location = match broker.replication.gate() {
         _ if !is_master => Location::Elsewhere,
         _ if broker.is_stopping() => Location::Stopping,
-        Ok(_) | Err(Refusal::TooFewInSync(_)) => Location::Here,
-        Err(Refusal::NotMaster(_)) if broker.replication.is_held() => Location::Draining,
-        Err(Refusal::NotMaster(_)) => Location::Closed,
+        Gate::Open => Location::Here,
+        Gate::Held => Location::Draining,
+        Gate::Closed => Location::Closed,
     };
     (location, epoch)
 }
@@ -197,7 +197,8 @@ fn location(broker: &Broker) -> (Location, Epoch) {
 pub fn hold(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
     let broker = &server.broker;
     request.deadline.get_or_insert(monotonic_ms() + broker.config.forward_hold_millis);
-    // The limits of its connection bound what this replica takes or has taken as a master, like any send.
+    // Only a request that waits for a master needs a share of the budget. The limits of its connection bound one that
+    // this replica takes or has taken as the master, like any send.
     let is_taken = match (location(broker), request.hop()) {
         ((Location::Here | Location::Draining, epoch), Some(named)) => named == epoch,
         (_, Some(_)) => false,
@@ -251,7 +252,7 @@ async fn wait_or_relay(server: &Server, request: &mut ClientRequest) -> Result<O
                 Some(answer) => return Ok(Some(answer)),
                 None => continue,
             },
-            Step::Execute if request.hop().is_none() && is_outdated(server, &request.frame, request.read_at) => {
+            Step::Execute if is_outdated(server, &request.frame, request.read_at) => {
                 return Err(ForwardRefusal::Outdated);
             }
             Step::Execute if !needs_pause => return Ok(None),
@@ -321,6 +322,7 @@ pub fn deposed(server: &Arc<Server>, mut request: ClientRequest, stored: Stored)
         return Reply::Now(unknown.write(with_send_fields(&server.broker, answer)));
     }
     add_key(&mut request.frame, || stored.response.unique_key.unwrap_or_default());
+    add_keys_to_batch(&mut request.frame, stored.added_keys);
     // A send that was a repeat already keeps its mark, with which the next master also finds this append.
     if !is_repeated_send(&request.frame) {
         let age = monotonic_ms().saturating_sub(request.read_at);
@@ -427,9 +429,35 @@ fn add_key(send: &mut Frame, key: impl FnOnce() -> String) {
     }
 }
 
+/// Gives the messages of a batch that have no key these, in their order.
+fn add_keys_to_batch(send: &mut Frame, keys: Vec<String>) {
+    if keys.is_empty() {
+        return;
+    }
+    let Ok(mut messages) = batch::decode(&send.body) else { return };
+    let without_key = messages.iter_mut().filter(|it| properties::get(&it.properties, properties::UNIQ_KEY).is_none());
+    without_key.zip(keys).for_each(|(it, key)| properties::push(&mut it.properties, properties::UNIQ_KEY, &key));
+    if let Ok(body) = batch::encode(&messages) {
+        send.body = body.into();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_batch_gets_the_keys_under_which_its_messages_were_stored() {
+        let of = |keys: [&str; 3]| {
+            let properties =
+                keys.map(|key| if key.is_empty() { String::new() } else { properties::build([("UNIQ_KEY", key)]) });
+            let messages = properties.map(|properties| batch::BatchMessage { flag: 0, body: "a".into(), properties });
+            Frame::request(320).with_body(batch::encode(&messages).unwrap())
+        };
+        let mut send = of(["", "own", ""]);
+        add_keys_to_batch(&mut send, vec!["first".into(), "third".into()]);
+        assert_eq!(send, of(["first", "own", "third"]));
+    }
 
     #[test]
     fn a_header_at_which_the_master_would_close_the_connection_is_not_passed_on() {

@@ -109,6 +109,8 @@ struct Shared<T: Transport> {
 struct State<T: Transport> {
     relay: Relay,
     link: Option<Arc<T::Link>>,
+    /// Counts the links.
+    link_number: u64,
     slots: BTreeMap<RequestId, Slot<T>>,
     last_request_id: RequestId,
     outputs: Vec<Output>,
@@ -123,6 +125,7 @@ struct Slot<T: Transport> {
 
 struct OpenAttempt<A> {
     number: u32,
+    link_number: u64,
     end: BoxFuture<'static, Attempt<A>>,
 }
 
@@ -132,6 +135,7 @@ impl<T: Transport> Driver<T> {
         let state = State {
             relay: Relay::new(environment.hold_ms),
             link: None,
+            link_number: 0,
             slots: BTreeMap::new(),
             last_request_id: 0,
             outputs: Vec::new(),
@@ -167,7 +171,7 @@ impl<T: Transport> Driver<T> {
 
 impl<T: Transport> Shared<T> {
     fn step(&self, state: &mut State<T>, input: Input) {
-        let State { relay, link, slots, outputs, .. } = state;
+        let State { relay, link, link_number, slots, outputs, .. } = state;
         let was_ticking = relay.next_tick().is_some();
         relay.step(monotonic_ms(), input, outputs);
         for output in outputs.drain(..) {
@@ -176,7 +180,7 @@ impl<T: Transport> Shared<T> {
             match (output, &link) {
                 (Output::Send { attempt, repeat_age, .. }, Some(link)) => {
                     let end = self.transport.send(link, &slot.request, repeat_age);
-                    slot.attempt = Some(OpenAttempt { number: attempt, end });
+                    slot.attempt = Some(OpenAttempt { number: attempt, link_number: *link_number, end });
                 }
                 (Output::Refuse(_, why), _) => slot.refusal = Some(why),
                 _ => unreachable!("a relay sends only while it has a link"),
@@ -246,6 +250,7 @@ impl<T: Transport> Shared<T> {
         {
             let state = &mut *self.state.lock();
             state.link = Some(link.clone());
+            state.link_number += 1;
             self.step(state, Input::Connected(target.clone()));
         }
         T::closed(&link).await;
@@ -315,7 +320,7 @@ impl<T: Transport> Call<T> {
             }
             let Some(open) = &mut slot.attempt else { return Poll::Pending };
             let end = ready!(open.end.poll_unpin(cx));
-            let attempt = open.number;
+            let (attempt, is_of_this_link) = (open.number, open.link_number == state.link_number);
             slot.attempt = None;
             let outcome = match end {
                 Attempt::Answered(answer) => {
@@ -325,11 +330,11 @@ impl<T: Transport> Call<T> {
                     shared.step(state, Input::Gone(request_id));
                     return Poll::Ready(Ok(answer));
                 }
-                Attempt::Refused => AttemptOutcome::Refused,
-                Attempt::SentAway => {
+                Attempt::SentAway if is_of_this_link => {
                     shared.step(state, Input::Closing);
                     AttemptOutcome::Refused
                 }
+                Attempt::Refused | Attempt::SentAway => AttemptOutcome::Refused,
                 Attempt::Lost => AttemptOutcome::Lost,
             };
             shared.step(state, Input::Ended { request_id, attempt, outcome });

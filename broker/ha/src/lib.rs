@@ -38,6 +38,7 @@ pub use master_settings::MasterMismatch;
 pub use registered_replicas::{check_master_at_start, registered_replicas};
 pub use replica::maximal_set::{MaximalSet, SetSize};
 pub use replica::metadata_reports::MetadataState;
+pub use replica::published::Gate;
 pub use replica_addresses::OtherReplicas;
 pub use replication::{DetachedReplica, Replication};
 pub use role_requests::RoleRequests;

@@ -285,12 +285,11 @@ impl Replication {
         self.shared.published.admit()
     }
 
-    /// Whether appends are held for a planned change (S10).
-    pub fn is_held(&self) -> bool {
-        self.shared.published.is_held()
+    pub fn gate(&self) -> crate::Gate {
+        self.shared.published.gate()
     }
 
-    /// Ends when [`Replication::admit`] may answer differently than it does after this call.
+    /// Ends when [`Replication::gate`] may answer differently than it does after this call.
     pub fn gate_changed(&self) -> tokio::sync::futures::Notified<'_> {
         self.shared.published.gate_changed.notified()
     }

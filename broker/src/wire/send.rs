@@ -1,7 +1,8 @@
 //! Sends: SEND_MESSAGE (10, 310) and SEND_BATCH_MESSAGE (320). Begin with [`pipeline`].
 //!
 //! A send has one way, whoever has passed it on. [`produce::append`] appends it with its neighbours, and they share the
-//! wait for disk and replicas. What this replica cannot append now, or could not confirm, goes to [`forward`].
+//! wait for disk and replicas: its [`Confirmation`](produce::Confirmation) ends when `ha/replica/master` has moved the
+//! confirm offset past them. What this replica cannot append now, or could not confirm, goes to [`forward`].
 
 use super::{answered, headers, refusal, success, with_send_fields};
 use crate::forward::line::Stage;

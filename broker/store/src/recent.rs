@@ -25,7 +25,7 @@ const WINDOW_MS: u64 = 120_000;
 const BYTES_PER_MESSAGE: Offset = 2048;
 /// Bytes that the disk has to provide at once. No record is longer.
 const PART: usize = 32 << 20;
-/// Equal messages that were born in one millisecond, and that the table tells apart. More would make it slow.
+/// Messages that are alike and were born in one millisecond, and that the table tells apart. More would make it slow.
 const MOST_TWINS: usize = 256;
 
 /// Equal for a message and its repeats, within one process.
@@ -79,17 +79,23 @@ pub struct RecentMessages<'a> {
 impl RecentMessages<'_> {
     /// The records that equal `message`. Of more than two, it may know only the newest two.
     pub fn copies(&self, message: &Message, fingerprint: Fingerprint) -> impl Iterator<Item = LogSlice> {
-        let is_recent = |record: &Record<'_>| record.store_timestamp.abs_diff(node::clock::wall_ms()) <= WINDOW_MS;
-        self.table.find(fingerprint).filter_map(move |at| self.store.copy_at(at, message, is_recent))
+        let is_copy = move |record: &Record<'_>| {
+            let is_recent = record.store_timestamp.abs_diff(node::clock::wall_ms()) <= WINDOW_MS;
+            is_recent && Identity::of_record(record) == Identity::of_message(message)
+        };
+        self.table.find(fingerprint).filter_map(move |at| self.store.record_if(at, is_copy))
     }
 
-    /// The records that equal `message` and were born at its time, in the order of the log. The clocks of brokers do
+    /// The records that are like `message` and were born at its time, in the order of the log. The clocks of brokers do
     /// not count.
     pub fn twins(&self, message: &Message, fingerprint: Fingerprint) -> Vec<LogSlice> {
         let older = self.table.find(self.store.recent.with_birth(fingerprint, message.born_timestamp));
         let offsets: BTreeSet<Offset> = self.table.find(fingerprint).chain(older).collect();
-        let is_twin = |record: &Record<'_>| record.born_timestamp == message.born_timestamp;
-        offsets.into_iter().filter_map(|at| self.store.copy_at(at, message, is_twin)).collect()
+        let wanted = Identity::of_message(message);
+        let is_twin = |record: &Record<'_>| {
+            record.born_timestamp == message.born_timestamp && Identity::of_record(record).is_like(&wanted)
+        };
+        offsets.into_iter().filter_map(|at| self.store.record_if(at, is_twin)).collect()
     }
 
     /// Whether the table has all records of the last `time_ms`.
@@ -211,11 +217,11 @@ impl Store {
         }
     }
 
-    /// The record at `offset`, if it is a copy of `message` that `counts`, and its topic was not deleted since.
-    fn copy_at(&self, offset: Offset, message: &Message, counts: impl Fn(&Record<'_>) -> bool) -> Option<LogSlice> {
-        let (slice, wanted) = (self.record_at(offset).ok()??, Identity::of_message(message));
+    /// The record at `offset`, if it is wanted and its topic was not deleted since.
+    fn record_if(&self, offset: Offset, is_wanted: impl Fn(&Record<'_>) -> bool) -> Option<LogSlice> {
+        let slice = self.record_at(offset).ok()??;
         let record = Record::decode(&slice).ok()?;
-        let is_deleted = offset < self.topics.get().deleted_below(wanted.topic);
-        (counts(&record) && !is_deleted && Identity::of_record(&record) == wanted).then_some(slice)
+        let is_deleted = offset < self.topics.get().deleted_below(Identity::of_record(&record).topic);
+        (!is_deleted && is_wanted(&record)).then_some(slice)
     }
 }

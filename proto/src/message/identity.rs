@@ -2,15 +2,21 @@
 //!
 //! Clients give equal ids to different messages, so the id alone is not enough. Queue, time and address of the producer
 //! do not count, because a client chooses them anew for each attempt.
+//!
+//! Two messages are *alike* if they agree in all that any master stores unchanged: RocketMQ's, or one of another release
+//! or with other settings. They are *equal* if all other properties of the producer agree too.
 
 use super::{Message, Record, body_crc};
 use crate::light_queue::OFFSETS;
-use crate::properties::{self, CLUSTER, MSG_REGION, NAME_END, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
+use crate::properties::{self, CLUSTER, MSG_REGION, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
 use crate::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
 use std::hash::BuildHasher;
 
-/// The properties that brokers add.
-const OF_BROKERS: [&str; 7] = [MSG_REGION, TRACE_ON, CLUSTER, REAL_TOPIC, REAL_QUEUE_ID, TIMER_OUT_MS, OFFSETS];
+/// The properties that any master stores as the producer has set them.
+const UNCHANGED: [&str; 3] = [properties::UNIQ_KEY, properties::TAGS, properties::KEYS];
+/// The properties that brokers add, and the one that only RocketMQ's keep.
+const OF_BROKERS: [&str; 8] =
+    [MSG_REGION, TRACE_ON, CLUSTER, REAL_TOPIC, REAL_QUEUE_ID, TIMER_OUT_MS, OFFSETS, properties::WAIT];
 
 pub struct Identity<'a> {
     /// The topic that the producer has named, also if the message waits in another one.
@@ -38,30 +44,33 @@ impl<'a> Identity<'a> {
         Identity { topic: named_topic(topic, properties), flag, reconsume_times, properties, body, body_crc }
     }
 
-    /// Equal for equal identities. It does not read the body.
+    /// The same for messages that are alike. It does not read the body.
     pub fn fingerprint(&self, hasher: &impl BuildHasher) -> u64 {
-        let rest = hasher.hash_one((self.topic, self.flag, self.reconsume_times, self.body_crc));
-        // A sum, because the properties have no order.
-        let given = properties::split(self.properties).filter(|it| is_given(it));
-        given.map(|it| hasher.hash_one(it)).fold(rest, u64::wrapping_add)
+        hasher.hash_one((self.unchanged(), self.body_crc))
+    }
+
+    pub fn is_like(&self, other: &Identity<'_>) -> bool {
+        self.unchanged() == other.unchanged() && self.body == other.body
+    }
+
+    fn unchanged(&self) -> (&'a str, i32, i32, [Option<&'a str>; 3]) {
+        let mut values = [None; UNCHANGED.len()];
+        for (name, value) in properties::pairs(self.properties) {
+            if let Some(index) = UNCHANGED.iter().position(|it| *it == name) {
+                values[index] = Some(value);
+            }
+        }
+        (self.topic, self.flag, self.reconsume_times, values)
     }
 }
 
 impl PartialEq for Identity<'_> {
     fn eq(&self, other: &Self) -> bool {
-        let all = |it: &Self| {
-            let properties: std::collections::BTreeMap<_, _> =
-                properties::pairs(it.properties).filter(|it| !OF_BROKERS.contains(&it.0)).collect();
-            (it.topic, it.flag, it.reconsume_times, properties, it.body)
+        let given = |it: &Self| -> std::collections::BTreeMap<_, _> {
+            properties::pairs(it.properties).filter(|it| !OF_BROKERS.contains(&it.0)).collect()
         };
-        all(self) == all(other)
+        self.is_like(other) && given(self) == given(other)
     }
-}
-
-/// Whether this is a usable pair that no broker has added.
-fn is_given(pair: &str) -> bool {
-    let is_named = |name: &str| pair.as_bytes().get(name.len()) == Some(&(NAME_END as u8)) && pair.starts_with(name);
-    !OF_BROKERS.into_iter().any(is_named) && properties::name_and_value(pair).is_some()
 }
 
 fn named_topic<'a>(stored: &'a str, text: &'a str) -> &'a str {

@@ -57,7 +57,16 @@ pub struct LastRole {
     pub sync_state_set: Option<BTreeSet<BrokerId>>,
 }
 
-/// Whether writes are admitted.
+/// Whether this replica takes writes. A set that is too small refuses them although its gate is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gate {
+    Open,
+    /// A planned change holds them (S10).
+    Held,
+    Closed,
+}
+
+/// A [`Gate`] with what its refusals and permits need.
 pub(crate) enum WriteGate {
     Closed(String),
     /// A planned change drains the log (S10). Writes wait for its outcome.
@@ -138,6 +147,14 @@ impl Published {
     pub(crate) fn set_gate(&self, gate: WriteGate) {
         self.gate.store(Arc::new(gate));
         self.gate_changed.notify_waiters();
+    }
+
+    pub(crate) fn gate(&self) -> Gate {
+        match **self.gate.load() {
+            WriteGate::Closed(_) => Gate::Closed,
+            WriteGate::Held => Gate::Held,
+            WriteGate::Open { .. } => Gate::Open,
+        }
     }
 
     pub fn is_held(&self) -> bool {

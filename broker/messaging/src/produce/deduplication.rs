@@ -92,7 +92,7 @@ pub(super) fn first_copies(
 ) -> Result<Vec<LogSlice>, OperationError> {
     if let Some(mark) = evidence.mark {
         let copies = copies_by_mark(broker, recent, messages, fingerprints, mark, has_queue);
-        if copies.is_empty() && !recent.reaches_back(mark.age + AGE_MARGIN_MS) {
+        if copies.is_empty() && !recent.reaches_back(mark.age.saturating_add(AGE_MARGIN_MS)) {
             let why = "the send is older than the last deduplicationWindowMessages messages, and cannot be looked up";
             return Err(OperationError::Unavailable(why.into()));
         }
@@ -106,7 +106,8 @@ pub(super) fn first_copies(
     Ok(copies)
 }
 
-/// A client's sends are stored in their order, so a message's copy is the one behind those of its earlier twins.
+/// *Twins* are sends of one connection and one millisecond whose messages are [alike](proto::message::Identity). They
+/// are stored in their order, so a message's copy is the one behind those of its earlier twins.
 fn copies_by_mark(
     broker: &Broker,
     recent: &RecentMessages<'_>,

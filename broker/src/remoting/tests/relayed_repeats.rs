@@ -123,3 +123,19 @@ async fn repeats_need_no_place_among_the_writes_that_wait() {
     assert_eq!(offsets(&broker, (0..10).map(relayed).collect()).await, Vec::from_iter(0..10));
     broker.stop().await;
 }
+
+/// RocketMQ's master keeps `WAIT`, and each release may add properties of its own.
+#[tokio::test]
+async fn a_repeat_is_found_although_another_master_has_stored_other_properties() {
+    let root = Fixture::start().await.stop().await;
+    let properties = format!("{KEY}WAIT\u{1}true\u{2}");
+    let first = crate::tests::message(TOPIC, "");
+    append_offline(
+        root.path(),
+        &[proto::message::Message { properties, body: "a".into(), born_timestamp: 1, ..first }],
+    );
+    let broker = Fixture::start_on(root, |_| {}).await;
+    let again = send(TOPIC, 0, "a", &format!("{KEY}BATON_PRODUCER\u{1}1\u{2}")).with_ext("g", 1);
+    assert_eq!(offsets(&broker, vec![repeat(again)]).await, [0]);
+    broker.stop().await;
+}

@@ -35,6 +35,8 @@ pub(super) struct Encoded {
     pub is_half: bool,
     /// The UNIQ_KEY of the first message.
     pub unique_key: Option<String>,
+    /// See [`super::Stored::added_keys`].
+    pub added_keys: Vec<String>,
     /// With this the producer can recall a timer.
     pub recall_handle: Option<String>,
 }
@@ -82,7 +84,7 @@ impl Send {
         let batch = if self.request.is_batch { self.inner()? } else { Vec::new() };
         let single = batch.is_empty().then_some((self.request.flag, &self.request.body, properties));
         let of_batch = if batch.is_empty() { Vec::new() } else { given::of_batch(properties) };
-        let (mut unique_key, mut new_queues) = (None, BTreeSet::new());
+        let (mut unique_key, mut added_keys, mut new_queues) = (None, Vec::new(), BTreeSet::new());
         let begin = messages.len();
         messages.reserve(batch.len());
         for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
@@ -135,7 +137,10 @@ impl Send {
                 return Err(OperationError::IllegalMessage(remark));
             }
             messages.push(self.waiting(broker, message, wait)?);
-            unique_key.get_or_insert_with(|| key.into_owned());
+            unique_key.get_or_insert_with(|| key.to_string());
+            if let (Cow::Owned(added), true) = (key, self.request.is_batch) {
+                added_keys.push(added);
+            }
         }
         Self::admit_light_queues(broker, &new_queues.iter().map(String::as_str).collect())?;
         let own = &messages[begin..];
@@ -147,7 +152,7 @@ impl Send {
         };
         let has_queue = self.request.queue_id >= 0 && !self.dead_letter;
         let is_half = *own[0].topic == *TRANS_HALF_TOPIC;
-        Ok(Encoded { count: own.len(), queue_id, has_queue, is_half, unique_key, recall_handle })
+        Ok(Encoded { count: own.len(), queue_id, has_queue, is_half, unique_key, added_keys, recall_handle })
     }
 
     /// See [`given::as_new`]. A retry or a dead letter goes on with its way.

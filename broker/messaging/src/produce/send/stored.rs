@@ -29,6 +29,8 @@ pub struct Stored {
     pub position: LogPosition,
     /// Whether a consumer has sent the message to its retry topic.
     pub is_retry: bool,
+    /// The UNIQ_KEY that this master has given each message of a batch that had none.
+    pub added_keys: Vec<String>,
 }
 
 /// A send whose messages are made.
@@ -147,6 +149,7 @@ impl Ready {
             response,
             position: LogPosition { epoch: appended.epoch, begin: offsets[0], end },
             is_retry: self.is_retry,
+            added_keys: std::mem::take(&mut self.encoded.added_keys),
         }
     }
 
@@ -164,7 +167,7 @@ impl Ready {
         };
         let end = copies.iter().map(|it| it.physical_offset + it.size as Offset).max()?;
         let position = LogPosition { epoch, begin: first.physical_offset, end };
-        Some((Stored { response, position, is_retry: self.is_retry }, copies.len()))
+        Some((Stored { response, position, is_retry: self.is_retry, added_keys: Vec::new() }, copies.len()))
     }
 }
 
