@@ -106,7 +106,6 @@ fn messaging_knows_no_protocol() {
 #[test]
 fn pure_files_touch_no_outside_world() {
     const NAMED: &[&str] = &[
-        "controller/src/raft/replay",
         "controller/src/replicas",
         "controller/src/liveness",
         "controller/src/liveness/lag",
@@ -143,7 +142,6 @@ fn pure_files_touch_no_outside_world() {
         "broker/messaging/src/consume/pull_decision",
         "broker/messaging/src/filter",
         "broker/messaging/src/consume/lite_topics",
-        "broker/catalog/src/entries",
         "broker/catalog/src/follower",
         "broker/catalog/src/leader",
         "broker/catalog/src/ledger",

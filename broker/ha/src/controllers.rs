@@ -400,7 +400,11 @@ impl Controllers {
             self.step(Input::Outcome(Outcome::Unknown));
             if let Err(e) = self.apply(id, &self.check_code(), Some(promised)).await {
                 if self.step(Input::Outcome(Outcome::IdWithheld)) == Output::LogRefusal {
-                    warn!(id = id.get(), %e, "the controllers do not know this replica, and it does not get its id again");
+                    warn!(
+                        id = id.get(),
+                        %e,
+                        "the controllers do not know this replica, and it does not get its id again"
+                    );
                 }
                 // RocketMQ's controllers refuse all ids but the first one while they do not know the set.
                 let is_refused = matches!(e, RequestError::Code { code: response::CONTROLLER_BROKER_ID_INVALID, .. })
@@ -415,7 +419,12 @@ impl Controllers {
                 if self.step(Input::Outcome(Outcome::Refused)) == Output::LogRefusal {
                     let why = it.remark.as_deref().unwrap_or_default();
                     let identity_file = self.config.identity_file.display();
-                    error!(id = id.get(), why, %identity_file, "the controllers refuse this replica; it takes no part in its set");
+                    error!(
+                        id = id.get(),
+                        why,
+                        %identity_file,
+                        "the controllers refuse this replica; it takes no part in its set"
+                    );
                 }
                 return ControllerAnswer::Refused;
             }

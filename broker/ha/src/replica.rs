@@ -525,7 +525,12 @@ impl Replica {
             }
             role::Output::OpenWrites { epoch, set } => self.lead(env, epoch, set),
             role::Output::Follow { epoch, master } => {
-                info!(epoch = epoch.get(), master = master.id.get(), address = %master.address, "this replica is a slave");
+                info!(
+                    epoch = epoch.get(),
+                    master = master.id.get(),
+                    address = %master.address,
+                    "this replica is a slave"
+                );
                 env.follow(epoch, master);
             }
             role::Output::Committed(set) => self.step_master(env, master::Input::Committed(set)),
@@ -575,7 +580,13 @@ impl Replica {
             Some(Mastership { core, epoch, planned: None, published_members: None, logged_proposal: None });
         env.accept_slaves(epoch);
         env.open_writes(epoch);
-        info!(epoch = epoch.get(), start = self.epoch_start, set = ?set.members, set_epoch = set.set_epoch, "this replica is master");
+        info!(
+            epoch = epoch.get(),
+            start = self.epoch_start,
+            set = ?set.members,
+            set_epoch = set.set_epoch,
+            "this replica is master"
+        );
         self.step_lease(env, master::Input::Lease { until: self.lease_until });
         self.open_gate();
     }

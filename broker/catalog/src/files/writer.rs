@@ -248,7 +248,11 @@ impl CatalogWriter {
         self.publish();
         let version = *self.shared.versions.borrow();
         if let Err(error) = self.save(&self.shared.settings.load_full(), touched, None) {
-            tracing::error!(%error, epoch = epoch.get(), "topics and groups are not written; the next change writes them again");
+            tracing::error!(
+                %error,
+                epoch = epoch.get(),
+                "topics and groups are not written; the next change writes them again"
+            );
         }
         version
     }

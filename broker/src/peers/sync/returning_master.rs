@@ -45,7 +45,12 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, catalog: &Cata
             }
             Err(error) => {
                 let effect = "what it has delivered for this master may come twice";
-                tracing::warn!(slave = slave.get(), %error, effect, "cannot take over what a slave has kept for this master");
+                tracing::warn!(
+                    slave = slave.get(),
+                    %error,
+                    effect,
+                    "cannot take over what a slave has kept for this master"
+                );
             }
         }
     }

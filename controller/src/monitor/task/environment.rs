@@ -118,7 +118,12 @@ impl MonitorEnvironment for ProcessEnvironment {
                 "mastership returns to the preferred replica"
             );
             if let Err(why) = leader.switch_over(&set, Some(to), Reason::Preferred).await {
-                warn!(broker_set, to = to.get(), %why, "the preferred replica is not master yet; it is tried again later");
+                warn!(
+                    broker_set,
+                    to = to.get(),
+                    %why,
+                    "the preferred replica is not master yet; it is tried again later"
+                );
             }
             monitor.send_input(Input::FailbackEnded { broker_set }).await;
         });
