@@ -356,6 +356,7 @@ const HANDSHAKE_WAIT: Duration = Duration::from_secs(2);
 
 /// Peers can cause these log lines as often as they like.
 static BAD_CONNECTIONS: LogLimiter = LogLimiter::new();
+static BAD_PROXY_HEADERS: LogLimiter = LogLimiter::new();
 static TLS_REFUSALS: LogLimiter = LogLimiter::new();
 
 impl Serving {
@@ -378,6 +379,10 @@ impl Serving {
         };
         match self.until_silent(first).await? {
             Ok(Ok((socket, preface))) => return Some(Opened { socket, preface, local }),
+            // A load balancer only sees a closed connection, so the log has to say why.
+            Ok(Err(why)) if why.get_ref().is_some_and(|it| it.is::<preface::BadProxyHeader>()) => {
+                BAD_PROXY_HEADERS.log(|suppressed| warn!(%peer, %why, suppressed, "connection closed"));
+            }
             Ok(Err(e)) => BAD_CONNECTIONS
                 .log(|suppressed| debug!(%peer, why = %e, suppressed, "connection closed before its first request")),
             Err(_) => debug!(%peer, "connection closed: it never said enough"),
@@ -414,7 +419,7 @@ impl Serving {
         match (opening.protocol, &self.http, &self.server) {
             (Protocol::Http, Some(router), _) => {
                 let header = self.limits.opening.min(self.limits.idle);
-                if self.until_silent(share.quota().prepay(HTTP_CONNECTION)).await.is_some() {
+                if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
                     let (limit, ends) = (HttpLimit::new(share.clone()), (LocalAddress(local), PeerAddress(peer)));
                     let served =
                         http::serve(socket, opening.input, ends, router.clone(), header, self.versions, limit.clone());
@@ -476,7 +481,7 @@ impl Serving {
                     let mut stream = tls.accept(stream, self.grpc).await.map_err(refused)?;
                     read_preface(&mut stream).await.map(|inside| (stream, inside))
                 });
-                let done = share.quota().throttled(HANDSHAKE_WAIT, handshake).await;
+                let done = share.http().throttled(HANDSHAKE_WAIT, handshake).await;
                 let too_many = || refused(io::Error::other("this address begins too many handshakes for its quota"));
                 let (stream, inside) = done.ok_or_else(too_many)??;
                 if matches!(inside.protocol, Protocol::Tls) || inside.peer.is_some() {

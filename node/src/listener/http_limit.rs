@@ -61,7 +61,7 @@ impl HttpLimit {
     /// Runs `work` within the quota of the address, until the limits are lifted. `None` after [`LONGEST_WAIT`].
     pub(super) async fn run<T>(self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = std::pin::pin!(work);
-        match self.lifted.run_until_cancelled(self.address.quota().throttled(LONGEST_WAIT, &mut work)).await {
+        match self.lifted.run_until_cancelled(self.address.http().throttled(LONGEST_WAIT, &mut work)).await {
             Some(done) => done,
             None => Some(work.await),
         }

@@ -6,6 +6,10 @@ use std::io;
 use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct BadProxyHeader(String);
+
 #[derive(Clone, Copy)]
 pub(super) enum Protocol {
     Remoting,
@@ -51,7 +55,7 @@ pub(super) async fn read_preface(stream: &mut (impl AsyncRead + Unpin)) -> io::R
                 continue;
             }
             Sniffed::Proxy { .. } => return Err(io::Error::other("a second PROXY header")),
-            Sniffed::BadProxy(why) => return Err(io::Error::other(why)),
+            Sniffed::BadProxy(why) => return Err(io::Error::other(BadProxyHeader(why))),
             Sniffed::Http => Protocol::Http,
             Sniffed::Remoting => Protocol::Remoting,
             Sniffed::Tls => Protocol::Tls,

@@ -3,8 +3,8 @@
 //! Clients give equal ids to different messages, so the id alone is not enough. Queue, time and address of the producer
 //! do not count, because a client chooses them anew for each attempt.
 //!
-//! Two messages are *alike* if they agree in all that any master stores unchanged: RocketMQ's, or one of another release
-//! or with other settings. They are *equal* if all other properties of the producer agree too.
+//! Two messages are *alike* if they agree in all that any master stores unchanged: RocketMQ's, or one of another
+//! release. They are *equal* if all other properties of the producer agree too.
 
 use super::{Message, Record, body_crc};
 use crate::light_queue::OFFSETS;

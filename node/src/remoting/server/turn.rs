@@ -22,6 +22,8 @@ const LONGEST: Duration = Duration::from_micros(500);
 const SHORTEST: Duration = Duration::from_micros(50);
 /// For so long an address saves its quota of requests. Linux throttles containers in periods of this length.
 const BURST: Duration = Duration::from_millis(100);
+/// The clients behind a proxy make their handshakes at the same moment after a restart.
+const RECONNECT_BURST: Duration = Duration::from_secs(1);
 /// After a turn that has taken so much processor time, a connection waits up to [`LONGEST_COSTLY_WAIT`] for the quota.
 /// Hundreds of them would take all processors if they gave up as soon as the others.
 const COSTLY_TURN: Duration = Duration::from_micros(250);
@@ -38,8 +40,11 @@ struct Shared {
     /// How many connections may be ready to run at once. More than the runtime has threads would gain nothing.
     ready: Arc<Semaphore>,
     waiting: AtomicU32,
-    /// For requests that move no messages, HTTP and TLS handshakes.
+    /// For requests that move no messages.
     quota: Quota,
+    /// HTTP and TLS handshakes have a quota of their own. A health check would otherwise wait behind each busy
+    /// connection of its address, at each of its steps.
+    http: Quota,
     /// Work on other threads has a quota of its own. One long statistic would otherwise delay all small requests.
     long_work: Arc<Quota>,
     http_reads: ReadSchedule,
@@ -58,6 +63,7 @@ impl AddressShare {
             ready,
             waiting: 0.into(),
             quota: quota().with_burst(BURST),
+            http: quota().with_burst(RECONNECT_BURST),
             long_work,
             http_reads: ReadSchedule::default(),
             http_connections: HttpConnections::default(),
@@ -85,6 +91,10 @@ impl AddressShare {
         self.0.unanswered.get_or_init(|| Arc::new(OutputBudget::part_of(of_all.clone()))).clone()
     }
 
+    pub(crate) fn http(&self) -> &Quota {
+        &self.0.http
+    }
+
     pub(crate) fn http_connections(&self) -> &HttpConnections {
         &self.0.http_connections
     }
@@ -101,6 +111,7 @@ impl AddressShare {
     pub(crate) async fn replenished(&self) {
         self.0.long_work.drained().await;
         self.0.quota.burst_renewed().await;
+        self.0.http.burst_renewed().await;
     }
 }
 
@@ -378,12 +389,19 @@ mod tests {
         let work = address.long_work().reserve().await;
         assert!(tokio::time::timeout(Duration::from_millis(20), address.replenished()).await.is_err());
         drop(work);
-        for quota in [address.quota(), &address.long_work()] {
+        for quota in [address.quota(), address.http(), &address.long_work()] {
             let began = Instant::now();
             quota.charge(Duration::from_millis(10));
             address.replenished().await;
             assert!(began.elapsed() >= Duration::from_millis(38));
         }
+    }
+
+    #[tokio::test]
+    async fn a_health_check_does_not_wait_behind_the_requests_of_its_address() {
+        let address = AddressShare::new(&Arc::new(2.into()), 2, 0);
+        let _never_ends = use_up(&address).await;
+        assert_eq!(address.http().throttled(LONGEST_WAIT, async {}).await, Some(()));
     }
 
     #[test]
