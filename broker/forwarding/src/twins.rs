@@ -61,8 +61,8 @@ mod tests {
     #[test]
     fn sends_are_twins_unless_a_master_tells_them_apart() {
         let mut twins = Twins::default();
-        let sends = [("", "a"), ("", "b"), ("TAGS\u{1}x", "a"), ("color\u{1}red", "a"), ("", "a")];
-        assert_eq!(sends.map(|(properties, body)| twins.count(&send(properties, body))), [0, 0, 0, 1, 2]);
+        let sends = [("", "a"), ("", "b"), ("TAGS\u{1}x", "a"), ("color\u{1}red", "a"), ("WAIT\u{1}true", "a")];
+        assert_eq!(sends.map(|(properties, body)| twins.count(&send(properties, body))), [0, 0, 0, 0, 1]);
     }
 
     #[test]

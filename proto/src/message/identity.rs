@@ -4,16 +4,20 @@
 //! do not count, because a client chooses them anew for each attempt.
 //!
 //! Two messages are *alike* if they agree in all that any master stores unchanged: RocketMQ's, or one of another
-//! release. They are *equal* if all other properties of the producer agree too.
+//! release. That includes the application's own properties. They are *equal* if the properties that instruct a broker,
+//! such as a delay, agree too.
 
 use super::{Message, Record, body_crc};
-use crate::light_queue::OFFSETS;
+use crate::grpc::reserved::is_reserved;
+use crate::light_queue::{LITE_TOPIC, OFFSETS};
 use crate::properties::{self, CLUSTER, MSG_REGION, REAL_QUEUE_ID, REAL_TOPIC, TIMER_OUT_MS, TRACE_ON};
 use crate::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC};
+use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 
-/// The properties that any master stores as the producer has set them.
-const UNCHANGED: [&str; 3] = [properties::UNIQ_KEY, properties::TAGS, properties::KEYS];
+/// The reserved properties that any master stores as the producer has set them.
+const UNCHANGED: [&str; 5] =
+    [properties::UNIQ_KEY, properties::TAGS, properties::KEYS, properties::SHARDING_KEY, LITE_TOPIC];
 /// The properties that brokers add, and the one that only RocketMQ's keep.
 const OF_BROKERS: [&str; 8] =
     [MSG_REGION, TRACE_ON, CLUSTER, REAL_TOPIC, REAL_QUEUE_ID, TIMER_OUT_MS, OFFSETS, properties::WAIT];
@@ -46,27 +50,28 @@ impl<'a> Identity<'a> {
 
     /// The same for messages that are alike. It does not read the body.
     pub fn fingerprint(&self, hasher: &impl BuildHasher) -> u64 {
-        hasher.hash_one((self.unchanged(), self.body_crc))
+        let rest = hasher.hash_one((self.header(), self.body_crc));
+        // A sum, because the properties have no order.
+        self.unchanged().map(|pair| hasher.hash_one(pair)).fold(rest, u64::wrapping_add)
     }
 
     pub fn is_like(&self, other: &Identity<'_>) -> bool {
-        self.unchanged() == other.unchanged() && self.body == other.body
+        let has_same_properties = || BTreeMap::from_iter(self.unchanged()) == BTreeMap::from_iter(other.unchanged());
+        self.header() == other.header() && self.body == other.body && has_same_properties()
     }
 
-    fn unchanged(&self) -> (&'a str, i32, i32, [Option<&'a str>; 3]) {
-        let mut values = [None; UNCHANGED.len()];
-        for (name, value) in properties::pairs(self.properties) {
-            if let Some(index) = UNCHANGED.iter().position(|it| *it == name) {
-                values[index] = Some(value);
-            }
-        }
-        (self.topic, self.flag, self.reconsume_times, values)
+    fn header(&self) -> (&'a str, i32, i32) {
+        (self.topic, self.flag, self.reconsume_times)
+    }
+
+    fn unchanged(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+        properties::pairs(self.properties).filter(|(name, _)| UNCHANGED.contains(name) || !is_reserved(name))
     }
 }
 
 impl PartialEq for Identity<'_> {
     fn eq(&self, other: &Self) -> bool {
-        let given = |it: &Self| -> std::collections::BTreeMap<_, _> {
+        let given = |it: &Self| -> BTreeMap<_, _> {
             properties::pairs(it.properties).filter(|it| !OF_BROKERS.contains(&it.0)).collect()
         };
         self.is_like(other) && given(self) == given(other)

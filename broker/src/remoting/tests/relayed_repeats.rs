@@ -54,6 +54,15 @@ async fn another_time_body_or_queue_makes_another_send() {
     broker.stop().await;
 }
 
+/// Two consumers of a broadcast may send the same received message on, each with a property of its own.
+#[tokio::test]
+async fn another_property_of_the_application_makes_another_send() {
+    let broker = Fixture::start().await;
+    let of_node = |node: &str| repeat(send(TOPIC, 0, "a", &format!("{KEY}node\u{1}{node}\u{2}")).with_ext("g", 1));
+    assert_eq!(offsets(&broker, ["A", "B", "C", "A", "B"].map(of_node).into()).await, [0, 1, 2, 0, 1]);
+    broker.stop().await;
+}
+
 #[tokio::test]
 async fn each_of_many_equal_sends_is_known_by_its_time_and_its_earlier_twins() {
     let broker = Fixture::start().await;
