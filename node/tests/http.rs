@@ -12,6 +12,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 const REQUESTS: u32 = 10;
+/// So many requests use up what an address has saved of its quota.
+const BURST: u32 = 10;
 /// Processor time of one request.
 const COST: Duration = Duration::from_millis(10);
 
@@ -31,7 +33,7 @@ fn compute() {
     while thread_time() < began + COST {}
 }
 
-/// Sends [`REQUESTS`] on one connection, and demands that the server computes for less than a fifth of that time.
+/// Sends [`REQUESTS`] behind a [`BURST`], and demands that the server computes for less than a fifth of that time.
 async fn assert_throttled(preface: &[u8], request: impl Fn(u32) -> Vec<u8>) {
     let (done, mut computed) = mpsc::channel(1);
     let page = axum::routing::get(move || async move {
@@ -46,9 +48,12 @@ async fn assert_throttled(preface: &[u8], request: impl Fn(u32) -> Vec<u8>) {
     other.bind("127.0.0.2:0".parse().unwrap()).unwrap();
     let _other = other.connect(address).await.unwrap();
 
-    let (mut peer, began) = (TcpStream::connect(address).await.unwrap(), Instant::now());
+    let (mut peer, mut began) = (TcpStream::connect(address).await.unwrap(), Instant::now());
     peer.write_all(preface).await.unwrap();
-    for number in 0..REQUESTS {
+    for number in 0..BURST + REQUESTS {
+        if number == BURST {
+            began = Instant::now();
+        }
         peer.write_all(&request(number)).await.unwrap();
         tokio::time::timeout(Duration::from_secs(10), computed.recv()).await.expect("the request is served");
     }

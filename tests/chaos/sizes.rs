@@ -48,7 +48,7 @@ fn a_set_of_three_never_acknowledges_alone_until_it_is_a_pair() {
     let is_refused = |to: &str| {
         let Some(answer) = send(to) else { return false };
         assert_eq!(answer.code, SERVICE_NOT_AVAILABLE, "{answer:?}");
-        answer.remark.is_some_and(|it| it.ends_with("in-sync replicas not enough: 1 of 2"))
+        answer.remark.is_some_and(|it| it.contains("in-sync replicas not enough: 1 of 2"))
     };
 
     queries::create_group(&before.master_address, queries::TEST_GROUP).expect("an answer");

@@ -4,8 +4,8 @@
 //! do not count, because a client chooses them anew for each attempt.
 //!
 //! Two messages are *alike* if they agree in all that any master stores unchanged: RocketMQ's, or one of another
-//! release. That includes the application's own properties. They are *equal* if the properties that instruct a broker,
-//! such as a delay, agree too.
+//! release. That includes the application's own properties, and those that let a message wait. They are *equal* if all
+//! other properties of the producer agree too.
 
 use super::{Message, Record, body_crc};
 use crate::grpc::reserved::is_reserved;
@@ -16,8 +16,18 @@ use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 
 /// The reserved properties that any master stores as the producer has set them.
-const UNCHANGED: [&str; 5] =
-    [properties::UNIQ_KEY, properties::TAGS, properties::KEYS, properties::SHARDING_KEY, LITE_TOPIC];
+const UNCHANGED: [&str; 10] = [
+    properties::UNIQ_KEY,
+    properties::TAGS,
+    properties::KEYS,
+    properties::SHARDING_KEY,
+    LITE_TOPIC,
+    properties::DELAY,
+    properties::TIMER_DELAY_SEC,
+    properties::TIMER_DELAY_MS,
+    properties::TIMER_DELIVER_MS,
+    properties::TRANSACTION_PREPARED,
+];
 /// The properties that brokers add, and the one that only RocketMQ's keep.
 const OF_BROKERS: [&str; 8] =
     [MSG_REGION, TRACE_ON, CLUSTER, REAL_TOPIC, REAL_QUEUE_ID, TIMER_OUT_MS, OFFSETS, properties::WAIT];
