@@ -20,6 +20,7 @@ mod servers;
 mod table;
 mod terminal;
 mod tools_file;
+pub(crate) mod transport;
 
 use anyhow::Context as _;
 use client::{Admin, AdminError, AdminOptions, Producer, ProducerOptions};
@@ -35,6 +36,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use table::{Output, Page};
+use transport::Transport;
 
 /// What a command works with.
 pub(crate) struct Context {
@@ -106,16 +108,6 @@ fn status(error: &anyhow::Error) -> u8 {
     }
 }
 
-/// How to connect to servers.
-#[derive(Default)]
-struct Transport {
-    tls: Option<ClientTls>,
-    /// Nameservers give the brokers' addresses, and any process may have registered there.
-    signs_for_brokers: bool,
-    /// Whether the user sees each request on stderr.
-    prints_requests: bool,
-}
-
 /// Reads the options in [`help::BEFORE_COMMANDS`]. They stand before the command, because all options after it are
 /// RocketMQ's.
 fn transport(mut args: Vec<String>) -> anyhow::Result<(Vec<String>, Transport)> {
@@ -124,13 +116,10 @@ fn transport(mut args: Vec<String>) -> anyhow::Result<(Vec<String>, Transport)> 
         match args.first().map(String::as_str) {
             Some("--sign-for-brokers") => transport.signs_for_brokers = true,
             Some("--requests") => transport.prints_requests = true,
-            Some("--tls") => transport.tls = transport.tls.or(ClientTls::from_file(None)?),
+            Some("--tls") => transport.use_tls(None, note)?,
             Some("--tls-config") => {
                 anyhow::ensure!(args.len() > 1, refused("--tls-config needs a file with tls.client keys"));
-                transport.tls = ClientTls::from_file(Some(args.remove(1).as_ref()))?;
-                if transport.tls.as_ref().is_some_and(|it| !it.checks_servers()) {
-                    note("the file has no `tls.client.trustCertPath`, so every certificate is accepted");
-                }
+                transport.use_tls(Some(args.remove(1).as_ref()), note)?;
             }
             _ => return Ok((args, transport)),
         }
@@ -187,21 +176,10 @@ async fn run(command: &Command, args: &[String], transport: Transport) -> anyhow
             return Err(error.into());
         }
     };
-    let (tools, tls) = (tools_file::read()?, transport.tls);
     let is_signed = transport.signs_for_brokers;
-    anyhow::ensure!(
-        !is_signed || tools.credentials.is_some(),
-        refused("--sign-for-brokers needs accessKey and secretKey in $ROCKETMQ_HOME/conf/tools.yml")
-    );
-    let credentials = tools.credentials.clone().filter(|_| is_signed);
-    let admin = Admin::new(AdminOptions {
-        namesrv: nameservers(&given),
-        credentials: tools.credentials,
-        signing: tools.signing,
-        broker_credentials: credentials.clone(),
-        tls: tls.clone(),
-        ..AdminOptions::default()
-    });
+    let options = AdminOptions { namesrv: nameservers(&given), ..transport.admin_options(note)? };
+    let (credentials, tls) = (options.broker_credentials.clone(), options.tls.clone());
+    let admin = Admin::new(options);
     let context = Context { admin, credentials, tls, output: output(command, &given)? };
     let ran = repeat(command, &context, &given).await;
     ran.map_err(|error| if is_signed { error } else { with_cure(error) })

@@ -4,6 +4,7 @@
 //! A line each second goes to stderr, and the result to stdout. With `--json` the last output on stdout is one JSON
 //! object. `args` lists all commands.
 
+mod access;
 mod account;
 pub mod args;
 mod body;

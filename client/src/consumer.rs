@@ -6,7 +6,7 @@
 use crate::RETRY_SAME_ADDRESS_AFTER;
 use crate::message::{CorruptMessage, MessageView};
 use crate::routes::{RouteError, Routes, Urgency};
-use node::remoting::{CallError, Client, ClientOptions};
+use node::remoting::{CallError, Client, ClientOptions, Signing};
 use node::tls::ClientTls;
 use proto::body::MessageQueue;
 use proto::code::{request, response};
@@ -32,6 +32,7 @@ pub struct ConsumerOptions {
     pub silence: Duration,
     /// Access key and secret. `None`: requests are not signed.
     pub credentials: Option<(String, String)>,
+    pub signing: Signing,
     /// `None`: connections are not encrypted.
     pub tls: Option<ClientTls>,
 }
@@ -45,6 +46,7 @@ impl Default for ConsumerOptions {
             retry_same_address_after: RETRY_SAME_ADDRESS_AFTER,
             silence: Duration::from_millis(200),
             credentials: None,
+            signing: Signing::RocketMq,
             tls: None,
         }
     }
@@ -119,6 +121,7 @@ impl PullConsumer {
     pub fn start(options: ConsumerOptions) -> PullConsumer {
         let client = Client::new(ClientOptions {
             credentials: options.credentials.clone(),
+            signing: options.signing,
             tls: options.tls.clone(),
             ..ClientOptions::default()
         });

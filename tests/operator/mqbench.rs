@@ -46,6 +46,42 @@ fn every_kind_of_consumer_receives_what_is_sent_meanwhile() {
 }
 
 #[test]
+fn a_closed_cluster_is_measured_with_a_signature_and_tls() {
+    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
+    let tls = ["tls.server.mode=enforcing", "tls.enable=true", "tls.test.mode.enable=true"];
+    cluster.nodes_mut().for_each(|node| node.set_keys(&tls));
+    let user = r#"initAuthenticationUser={"username":"admin","password":"secret"}"#;
+    cluster.brokers[0].set_keys(&["authenticationEnabled=true", user]);
+    cluster.launch_all();
+    let tools = cluster.folder().join("conf/tools.yml");
+    std::fs::create_dir_all(cluster.folder().join("conf")).unwrap();
+    std::fs::write(&tools, "accessKey: admin\nsecretKey: secret\n").unwrap();
+    let run = |line: &str| {
+        let mut mqbench = Command::new(binary("mqbench"));
+        mqbench.args(line.split(' ')).args(["--duration", "1s", "--json", "-n", cluster.nameserver()]);
+        mqbench.env("ROCKETMQ_HOME", cluster.folder()).output().expect("mqbench starts")
+    };
+    let closed = |line: &str| run(&format!("{line} --tls --sign-for-brokers"));
+    wait_until("the broker takes sends", TIMEOUT, || closed("send --rate 20").status.success());
+
+    for line in ["send --rate 20 --grpc", "consume", "consume --grpc"] {
+        let ran = closed(line);
+        let result: serde_json::Value = serde_json::from_slice(&ran.stdout).unwrap_or_else(|_| panic!("{ran:?}"));
+        assert!(result["acked"].as_u64() > Some(0) && result["errors"] == 0, "{line}: {ran:?}");
+    }
+    for consumer in ["pop", "grpc"] {
+        let ran = closed(&format!("end-to-end --rate 20 --warm-up 0 --send-timeout 20s --consumer {consumer}"));
+        assert!(ran.status.success(), "{consumer}: {ran:?}");
+    }
+    for lacking in ["--tls", "--tls --grpc", "--sign-for-brokers"] {
+        assert!(!run(&format!("send --rate 20 {lacking}")).status.success(), "{lacking} is enough");
+    }
+    std::fs::write(&tools, "accessKey: admin\nsecretKey: secret\ncontrollerAclStrict: true\n").unwrap();
+    let refused = closed("send --grpc");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("controllerAclStrict"), "{refused:?}");
+}
+
+#[test]
 fn the_demo_freezes_a_master_and_accounts_for_a_client_of_the_proxy() {
     let folder = tempfile::tempdir().unwrap();
     let mut demo = Command::new(binary("mqbench"));

@@ -1,6 +1,5 @@
 //! Reads the operator's keys from `$ROCKETMQ_HOME/conf/tools.yml`.
 
-use super::note;
 use anyhow::{Context, anyhow};
 use client::Signing;
 use node::yaml::{self, Mistake};
@@ -25,7 +24,7 @@ struct Written {
 }
 
 /// Without the file, requests are not signed.
-pub(super) fn read() -> anyhow::Result<Tools> {
+pub(super) fn read(note: fn(&str)) -> anyhow::Result<Tools> {
     let Some(home) = std::env::var_os("ROCKETMQ_HOME") else { return Ok(Written::default().into()) };
     let path = Path::new(&home).join("conf/tools.yml");
     let text = match node::text_file::read(&path) {

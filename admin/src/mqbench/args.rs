@@ -59,7 +59,23 @@ pub struct Common {
     #[arg(long, value_parser = duration)]
     pub duration: Option<Duration>,
     #[command(flatten)]
+    pub access: AccessArgs,
+    #[command(flatten)]
     pub format: ResultFormat,
+}
+
+/// The same options as those of `mqadmin`.
+#[derive(Debug, Clone, ClapArgs)]
+pub struct AccessArgs {
+    /// Sign for brokers too, with accessKey and secretKey in $ROCKETMQ_HOME/conf/tools.yml
+    #[arg(long)]
+    pub sign_for_brokers: bool,
+    /// Connect with TLS, and accept every certificate
+    #[arg(long)]
+    pub tls: bool,
+    /// Connect with TLS and the tls.client keys in this file
+    #[arg(long, value_name = "FILE")]
+    pub tls_config: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, ClapArgs)]
@@ -286,7 +302,7 @@ mod tests {
         for command in ["send", "consume", "end-to-end", "failover"] {
             let mut line =
                 vec!["mqbench", command, "--namesrv", "a:1", "--topic", "t", "--size", "100", "--producers", "2"];
-            line.extend(["--inflight", "3", "--duration", "1s", "--json"]);
+            line.extend(["--inflight", "3", "--duration", "1s", "--json", "--sign-for-brokers", "--tls-config", "f"]);
             if command == "failover" {
                 line.extend(["--controller", "a:2"]);
             }

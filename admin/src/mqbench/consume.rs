@@ -1,10 +1,11 @@
 //! `mqbench consume`: reads every queue of a topic from its beginning.
 
+use super::access::Access;
 use super::args::{Common, ConsumeArgs};
 use super::meter::Meter;
 use super::{grpc, send};
 use anyhow::{Context, bail};
-use client::{Admin, AdminOptions, ConsumerOptions, MessageQueue, PullConsumer, PullOutcome};
+use client::{Admin, ConsumerOptions, MessageQueue, PullConsumer, PullOutcome};
 use futures_util::future::try_join_all;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -36,11 +37,8 @@ pub async fn run(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
 async fn pull(args: &ConsumeArgs, meter: &Arc<Meter>, stop: &CancellationToken) -> anyhow::Result<Vec<JoinHandle<()>>> {
     let common = &args.common;
     let readers = common.producers.unwrap_or(4) as usize;
-    let options = ConsumerOptions {
-        namesrv: client::nameservers(&common.namesrv),
-        group: "mqbench".into(),
-        ..ConsumerOptions::default()
-    };
+    let options = Access::read(&common.access)?.consumer(client::nameservers(&common.namesrv));
+    let options = ConsumerOptions { group: "mqbench".into(), ..options };
     let mut queues = PullConsumer::start(options.clone()).queues(&common.topic).await?;
     queues.truncate(args.queues.map_or(usize::MAX, |most| most as usize));
     if queues.is_empty() {
@@ -63,7 +61,8 @@ async fn pull(args: &ConsumeArgs, meter: &Arc<Meter>, stop: &CancellationToken) 
 }
 
 async fn receive(common: &Common, meter: &Arc<Meter>, stop: &CancellationToken) -> anyhow::Result<Vec<JoinHandle<()>>> {
-    let options = AdminOptions { namesrv: client::nameservers(&common.namesrv), ..AdminOptions::default() };
+    let access = Access::read(&common.access)?;
+    let options = access.admin(client::nameservers(&common.namesrv));
     let (timeout, route) = (options.timeout + WAIT, Admin::new(options).topic_route(&common.topic).await?);
     let readers = route.broker_datas.len().max(common.producers.unwrap_or(4) as usize);
     let (batch, size, to_the_end) = (common.inflight.unwrap_or(32) as i32, common.size, common.duration.is_none());
@@ -79,7 +78,7 @@ async fn receive(common: &Common, meter: &Arc<Meter>, stop: &CancellationToken) 
             }
         })
     };
-    Ok(grpc::connect(&route, &common.topic, readers, timeout).await?.into_iter().map(start).collect())
+    Ok(grpc::connect(&route, &common.topic, readers, timeout, &access).await?.into_iter().map(start).collect())
 }
 
 struct Reader {

@@ -8,13 +8,13 @@ mod outstanding;
 mod producers;
 mod stamp;
 
+use super::access::Access;
 use super::args::{Consumer, EndToEndArgs};
 use super::meter::Meter;
 use super::report::Summary;
 use super::topic;
 use anyhow::{Context, ensure};
-use client::{Admin, AdminOptions};
-use node::remoting::ClientOptions;
+use client::Admin;
 use outstanding::Outstanding;
 use proto::MASTER_ID;
 use proto::body::TopicRouteData;
@@ -32,6 +32,7 @@ const DURATION: Duration = Duration::from_secs(10);
 /// What the producers and consumers of a run share.
 struct Run {
     args: EndToEndArgs,
+    access: Access,
     sets: Vec<BrokerSet>,
     stamps: Stamps,
     sent: Meter,
@@ -58,12 +59,13 @@ struct Report {
 pub async fn run(args: EndToEndArgs) -> anyhow::Result<ExitCode> {
     ensure!(!args.from_slave || args.consumer == Consumer::Pull, "--from-slave needs --consumer pull");
     let common = &args.common;
-    let admin = Admin::new(AdminOptions { namesrv: client::nameservers(&common.namesrv), ..AdminOptions::default() });
+    let access = Access::read(&common.access)?;
+    let admin = Admin::new(access.admin(client::nameservers(&common.namesrv)));
     let route = topic::ensure(&admin, &common.topic, common.producers.unwrap_or(PRODUCERS)).await?;
     let sets = broker_sets(&route, args.from_slave)?;
     let stamps = Stamps::new(common.size.unwrap_or(1024));
     let outstanding = Outstanding::default();
-    let run = Arc::new(Run { args, sets, stamps, sent: Meter::start(), received: Meter::start(), outstanding });
+    let run = Arc::new(Run { args, access, sets, stamps, sent: Meter::start(), received: Meter::start(), outstanding });
 
     let mut tasks = JoinSet::new();
     let report = async {
@@ -142,12 +144,12 @@ impl Run {
     }
 
     /// Brokers have quotas for each address, so clients beside them need addresses of their own to be like real ones.
-    fn client_options(&self, chosen: Option<IpAddr>, on_loopback: Ipv4Addr) -> ClientOptions {
+    fn source(&self, chosen: Option<IpAddr>, on_loopback: Ipv4Addr) -> Option<IpAddr> {
         let is_local = |set: &BrokerSet| {
             set.master.parse().is_ok_and(|master: SocketAddr| master.is_ipv4() && master.ip().is_loopback())
         };
         let has_loopback_range = cfg!(target_os = "linux") && self.sets.iter().all(is_local);
-        ClientOptions { source: chosen.or(has_loopback_range.then_some(on_loopback.into())), ..Default::default() }
+        chosen.or(has_loopback_range.then_some(on_loopback.into()))
     }
 
     /// Counts a message that a consumer has got, unless it is of another run.

@@ -2,6 +2,7 @@
 //!
 //! [`Trial`] is one such run: start it, change the master, finish it. The demonstration uses it, too.
 
+use super::access::Access;
 use super::account::{Account, Sent, Totals};
 use super::args::FailoverArgs;
 use super::load::{self, Load};
@@ -13,7 +14,7 @@ use super::report::{Summary, millis};
 use super::timeline::{Phase, Timeline};
 use super::{status, topic};
 use anyhow::{Context, bail};
-use client::{Admin, AdminOptions, MessageQueue};
+use client::{Admin, MessageQueue};
 use proto::Epoch;
 use rustix::process::Signal;
 use serde::Serialize;
@@ -66,6 +67,7 @@ pub struct Trial {
     pub old_master: String,
     pub broker_set: String,
     setup: Setup,
+    access: Access,
     run: u32,
     positions: Vec<Position>,
     sending: JoinHandle<anyhow::Result<Vec<Sent>>>,
@@ -91,7 +93,11 @@ pub struct Report {
 impl Trial {
     /// Creates the topic if necessary. Then starts the observer and the producers.
     pub async fn start(setup: Setup) -> anyhow::Result<Trial> {
-        let admin = Admin::new(AdminOptions { namesrv: setup.namesrv.clone(), ..AdminOptions::default() });
+        Trial::start_with(setup, Access::default()).await
+    }
+
+    async fn start_with(setup: Setup, access: Access) -> anyhow::Result<Trial> {
+        let admin = Admin::new(access.admin(setup.namesrv.clone()));
         let route = topic::ensure(&admin, &setup.topic, setup.producers).await?;
         let with_queues = route
             .queue_datas
@@ -107,8 +113,12 @@ impl Trial {
         let old_master = old_master
             .with_context(|| format!("broker set {broker_set} has no master now; see `mqadmin clusterList`"))?;
         let positions = positions(&admin, &old_master, queues.clone()).await?;
-        let observer =
-            Observer::start(setup.namesrv.clone(), setup.controllers.clone(), setup.topic.clone(), broker_set.clone());
+        let observer = Observer::start(
+            admin.options().clone(),
+            setup.controllers.clone(),
+            setup.topic.clone(),
+            broker_set.clone(),
+        );
         let run = rand::random();
         let load = Load {
             namesrv: setup.namesrv.clone(),
@@ -123,8 +133,9 @@ impl Trial {
         };
         let meter = Arc::new(Meter::start());
         let stop = CancellationToken::new();
-        let sending = tokio::spawn(load::run(load, meter.clone(), stop.clone()));
-        Ok(Trial { observer, meter, old_master, broker_set, setup, run, positions, sending, stop })
+        let sending =
+            tokio::spawn(load::run_with(load::producers(&load, &access), load, 1, meter.clone(), stop.clone()));
+        Ok(Trial { observer, meter, old_master, broker_set, setup, access, run, positions, sending, stop })
     }
 
     /// Prints a line each second until the deadline. Returns an error if `stop` comes first.
@@ -168,7 +179,7 @@ impl Trial {
         let sent = self.sending.await??;
         eprintln!("reading everything back");
         let mut account = Account::new(self.run, &sent);
-        read_back(self.setup.namesrv.clone(), self.positions, &mut account)
+        read_back(self.access.consumer(self.setup.namesrv.clone()), self.positions, &mut account)
             .await
             .context("cannot read the messages back")?;
         let mut timeline = Timeline::default();
@@ -178,7 +189,7 @@ impl Trial {
                 timeline.add(*phase, millis(*at - fault.at), fault.old_master.clone());
             }
             let servers = [client::nameservers(&self.setup.controllers), self.observer.view().members()].concat();
-            status::add_phases(&mut timeline, fault, &servers, &self.broker_set).await;
+            status::add_phases(&mut timeline, fault, &servers, &self.broker_set, self.access.tls()).await;
         }
         Ok(Report {
             summary: self.meter.summary(took),
@@ -282,7 +293,7 @@ pub async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
         send_timeout: args.sending.send_timeout,
     };
     let interrupt = node::shutdown::on_signals();
-    let trial = Trial::start(setup).await?;
+    let trial = Trial::start_with(setup, Access::read(&common.access)?).await?;
     let start = Instant::now();
     trial.live_until(start + args.at, &interrupt).await?;
     let fault = inject_fault(&args, &trial)?;

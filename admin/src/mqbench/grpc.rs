@@ -1,5 +1,6 @@
 //! Sends and receives by gRPC (`--grpc`), at the masters of a topic. It measures throughput, and follows no failover.
 
+use super::access::Access;
 use super::load::Sender;
 use super::meter::Meter;
 use anyhow::{Context, ensure};
@@ -25,16 +26,18 @@ pub struct Endpoint {
 }
 
 /// Opens `count` connections, to the masters in turn. Their calls have this `timeout`.
-pub async fn connect(
+pub(super) async fn connect(
     route: &TopicRouteData,
     topic: &str,
     count: usize,
     timeout: Duration,
+    access: &Access,
 ) -> anyhow::Result<Vec<Endpoint>> {
+    let options = access.grpc()?;
     let masters = route.broker_datas.iter().filter_map(|it| Some((&it.broker_name, it.broker_addrs.get(&MASTER_ID)?)));
     let mut all = Vec::new();
     for (number, (broker_set, address)) in masters.cycle().take(count).enumerate() {
-        all.push(Endpoint::connect(broker_set, address, topic, number, timeout, &ClientOptions::default()).await?);
+        all.push(Endpoint::connect(broker_set, address, topic, number, timeout, &options).await?);
     }
     ensure!(!all.is_empty(), "no broker set of topic {topic} has a master now");
     Ok(all)

@@ -17,7 +17,11 @@ const LIMIT: u64 = 16 << 20;
 /// Returns the body of an answer with status 200, and `None` otherwise. RocketMQ's servers, for example, do not speak
 /// HTTP.
 pub async fn get(address: &str, path: &str) -> Option<Vec<u8>> {
-    tokio::time::timeout(TIMEOUT, fetch(address, path, None, LIMIT)).await.ok()?.ok()?
+    get_with(address, path, None).await
+}
+
+pub(super) async fn get_with(address: &str, path: &str, tls: Option<&ClientTls>) -> Option<Vec<u8>> {
+    tokio::time::timeout(TIMEOUT, fetch(address, path, tls, LIMIT)).await.ok()?.ok()?
 }
 
 /// The same without a timeout. A body of more than `limit` bytes counts as none.

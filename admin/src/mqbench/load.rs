@@ -1,5 +1,6 @@
 //! Producers. Each keeps a number of sends under way until it is told to stop.
 
+use super::access::Access;
 use super::account::Sent;
 use super::body::{MARK_SIZE, MessageId};
 use super::meter::Meter;
@@ -61,16 +62,15 @@ impl Sender for Remoting {
 
 /// Runs all producers until `stop`, and then waits for the sends under way. The result is ordered by producer.
 pub async fn run(load: Load, meter: Arc<Meter>, stop: CancellationToken) -> anyhow::Result<Vec<Sent>> {
-    run_with(producers(&load), load, 1, meter, stop).await
+    run_with(producers(&load, &Access::default()), load, 1, meter, stop).await
 }
 
-pub(super) fn producers(load: &Load) -> Vec<Remoting> {
+pub(super) fn producers(load: &Load, access: &Access) -> Vec<Remoting> {
     let options = ProducerOptions {
-        namesrv: load.namesrv.clone(),
         group: "mqbench".into(),
         send_timeout: load.send_timeout,
         compress_over: 0, // compression would shrink the filling to almost nothing
-        ..ProducerOptions::default()
+        ..access.producer(load.namesrv.clone())
     };
     let sender = |number: usize| Remoting {
         producer: Producer::start(options.clone()),

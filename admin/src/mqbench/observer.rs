@@ -137,9 +137,9 @@ pub struct Observer {
 }
 
 impl Observer {
-    pub fn start(namesrv: Vec<String>, controllers: String, topic: String, broker_set: String) -> Observer {
+    pub fn start(options: AdminOptions, controllers: String, topic: String, broker_set: String) -> Observer {
         let view = Arc::new(Mutex::new(ClusterView::default()));
-        let admin = Admin::new(AdminOptions { namesrv, timeout: TIMEOUT, ..AdminOptions::default() });
+        let admin = Admin::new(AdminOptions { timeout: TIMEOUT, ..options });
         let mut tasks = JoinSet::new();
         tasks.spawn(watch_controllers(admin.clone(), controllers, broker_set.clone(), view.clone()));
         tasks.spawn(watch_route(admin, topic, broker_set, view.clone()));

@@ -20,12 +20,11 @@ pub struct Position {
 
 /// Reads every queue to its end, and then waits for missing messages. Returns an error only if a queue cannot be read.
 pub async fn read_back(
-    namesrv: Vec<String>,
+    options: ConsumerOptions,
     mut positions: Vec<Position>,
     account: &mut Account,
 ) -> anyhow::Result<()> {
-    let options =
-        ConsumerOptions { namesrv, group: "mqbench-account".into(), timeout: TIMEOUT, ..ConsumerOptions::default() };
+    let options = ConsumerOptions { group: "mqbench-account".into(), timeout: TIMEOUT, ..options };
     let consumer = PullConsumer::start(options);
     let mut deadline = Instant::now() + TIMEOUT;
     loop {

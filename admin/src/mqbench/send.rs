@@ -1,10 +1,11 @@
 //! `mqbench send`: sends messages and measures throughput and latency.
 
+use super::access::Access;
 use super::args::SendArgs;
 use super::load::{self, Load};
 use super::meter::Meter;
 use super::{grpc, topic};
-use client::{Admin, AdminOptions};
+use client::Admin;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 pub async fn run(args: SendArgs) -> anyhow::Result<ExitCode> {
     let common = &args.common;
     let namesrv = client::nameservers(&common.namesrv);
-    let admin = Admin::new(AdminOptions { namesrv: namesrv.clone(), ..AdminOptions::default() });
+    let access = Access::read(&common.access)?;
+    let admin = Admin::new(access.admin(namesrv.clone()));
     let producers = common.producers.unwrap_or(4);
     let route = topic::ensure(&admin, &common.topic, producers).await?;
     let load = Load {
@@ -30,10 +32,10 @@ pub async fn run(args: SendArgs) -> anyhow::Result<ExitCode> {
     let meter = Arc::new(Meter::start());
     let stop = node::shutdown::on_signals();
     let sending = if args.grpc {
-        let endpoints = grpc::connect(&route, &load.topic, producers as usize, load.send_timeout).await?;
+        let endpoints = grpc::connect(&route, &load.topic, producers as usize, load.send_timeout, &access).await?;
         tokio::spawn(load::run_with(endpoints, load, args.batch, meter.clone(), stop.clone()))
     } else {
-        tokio::spawn(load::run_with(load::producers(&load), load, args.batch, meter.clone(), stop.clone()))
+        tokio::spawn(load::run_with(load::producers(&load, &access), load, args.batch, meter.clone(), stop.clone()))
     };
     live(&meter, "acked", common.duration.unwrap_or(Duration::from_secs(10)), &stop).await;
     let took = meter.elapsed();

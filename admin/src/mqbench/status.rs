@@ -6,6 +6,7 @@
 use super::failover::Fault;
 use super::http;
 use super::timeline::{Phase, Timeline};
+use node::tls::ClientTls;
 use serde_json::Value;
 
 /// The names of instants in snake case. The pages may have them in camel case.
@@ -20,9 +21,15 @@ const INSTANTS: [(&str, Phase); 5] = [
 const ROUNDING_MS: f64 = 1.5;
 
 /// Adds the instants that the servers report about the change of master after the fault.
-pub async fn add_phases(timeline: &mut Timeline, fault: &Fault, servers: &[String], broker_set: &str) {
+pub async fn add_phases(
+    timeline: &mut Timeline,
+    fault: &Fault,
+    servers: &[String],
+    broker_set: &str,
+    tls: Option<&ClientTls>,
+) {
     for address in servers {
-        let Some(page) = http::get(address, "/status.json").await else { continue };
+        let Some(page) = http::get_with(address, "/status.json", tls).await else { continue };
         let Ok(page) = serde_json::from_slice::<Value>(&page) else { continue };
         let mut found = Vec::new();
         collect(&page, None, broker_set, &mut found);

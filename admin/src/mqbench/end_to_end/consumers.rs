@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use node::clock::wall_ms;
-use node::remoting::Client;
+use node::remoting::{Client, ClientOptions};
 use proto::body::SubscriptionGroupConfig;
 use proto::code::{request, response};
 use proto::grpc::v2::AckMessageEntry;
@@ -35,7 +35,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 pub(super) async fn start(run: &Arc<Run>, admin: &Admin, tasks: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let options = run.client_options(run.args.consumer_address, LOOPBACK_ADDRESS);
+    let options = if run.args.consumer == Consumer::Grpc { run.access.grpc()? } else { run.access.remoting() };
+    let options = ClientOptions { source: run.source(run.args.consumer_address, LOOPBACK_ADDRESS), ..options };
     let topic = &run.args.common.topic;
     for (number, group) in groups(run).enumerate() {
         for (set_index, set) in run.sets.iter().enumerate() {

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use node::clock::wall_ms;
-use node::remoting::Client;
+use node::remoting::{Client, ClientOptions};
 use proto::code::{request, response};
 use proto::header::SendMessageRequest;
 use proto::properties;
@@ -24,7 +24,8 @@ const IN_FLIGHT: u32 = 16;
 const IN_FLIGHT_AT_RATE: u32 = 4096;
 
 pub(super) async fn start(run: &Arc<Run>, tasks: &mut JoinSet<()>) -> anyhow::Result<()> {
-    let options = run.client_options(run.args.producer_address, LOOPBACK_ADDRESS);
+    let source = run.source(run.args.producer_address, LOOPBACK_ADDRESS);
+    let options = ClientOptions { source, ..run.access.remoting() };
     let mut clocks = Vec::new();
     for number in 0..run.args.common.producers.unwrap_or(PRODUCERS) {
         let client = Client::new(options.clone());
