@@ -26,6 +26,7 @@ mod send;
 mod status;
 mod timeline;
 pub mod topic;
+mod transactions;
 
 use args::{Args, Command};
 use clap::Parser;

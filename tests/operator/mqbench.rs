@@ -5,7 +5,7 @@ use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until};
 use std::process::Command;
 
 #[test]
-fn each_message_of_a_batch_is_counted_and_stored() {
+fn each_message_of_a_batch_or_a_transaction_is_counted_and_stored() {
     let cluster = Cluster::start(ClusterSpec::one_controller());
     let count = |line: &str| {
         let mut mqbench = Command::new(binary("mqbench"));
@@ -20,6 +20,10 @@ fn each_message_of_a_batch_is_counted_and_stored() {
     assert_eq!(count(&format!("{send} --grpc")), [14, 0]);
     assert_eq!(count(&format!("{send} --size 1000000")), [0, 14], "each message fits into a request, but not all");
     wait_until("all messages are read", TIMEOUT, || count("consume --size 1024") == [28, 0]);
+
+    let [committed, errors] = count("send --transaction --producers 2 --rate 0.1 --duration 2s --send-timeout 20s");
+    assert_eq!([committed, errors], [2, 0]);
+    assert_eq!(count("consume --size 1024"), [30, 0]);
 }
 
 #[test]

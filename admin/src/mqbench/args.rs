@@ -104,6 +104,10 @@ pub struct SendArgs {
     /// Messages in each send. --rate and the results count messages, --inflight counts sends
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub batch: u32,
+    /// Send each message as a transaction, and count those that consumers can see by the end. Nobody else may send to
+    /// the topic
+    #[arg(long, conflicts_with_all = ["grpc", "batch"])]
+    pub transaction: bool,
 }
 
 /// What only senders have.

@@ -52,6 +52,13 @@ impl Summary {
         }
     }
 
+    /// Counts only so many of the messages, which all have one size.
+    pub(super) fn at_most(self, messages: u64) -> Summary {
+        let acked = self.acked.min(messages);
+        let share = acked as f64 / self.acked.max(1) as f64;
+        Summary { acked, tps: round(self.tps * share, 1), mb_per_s: round(self.mb_per_s * share, 2), ..self }
+    }
+
     /// Returns two lines of text.
     pub fn text(&self, verb: &str) -> String {
         format!(
@@ -113,6 +120,13 @@ mod tests {
             latency p50 10.0 ms, p99 19.8 ms, p99.9 20.0 ms, max 20.0 ms; longest gap 87.0 ms
         "]]
         .assert_eq(&sample().text("acknowledged"));
+    }
+
+    #[test]
+    fn fewer_messages_lower_the_rates() {
+        let fewer = sample().at_most(200);
+        assert_eq!((fewer.acked, fewer.tps, fewer.mb_per_s), (200, 100.0, 0.1));
+        assert_eq!(sample().at_most(2000), sample());
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use super::access::Access;
 use super::args::SendArgs;
-use super::load::{self, Load};
+use super::load::{self, Load, Sender};
 use super::meter::Meter;
+use super::report::Summary;
+use super::transactions::Transactions;
 use super::{grpc, topic};
 use client::Admin;
 use std::process::ExitCode;
@@ -29,21 +31,42 @@ pub async fn run(args: SendArgs) -> anyhow::Result<ExitCode> {
         send_timeout: args.sending.send_timeout,
         queues: Vec::new(),
     };
-    let meter = Arc::new(Meter::start());
-    let stop = node::shutdown::on_signals();
-    let sending = if args.grpc {
+    let duration = common.duration.unwrap_or(Duration::from_secs(10));
+    let (summary, verb) = if args.transaction {
+        let transactions = Transactions::start(admin, &route, &load, &access).await?;
+        (commit(Arc::new(transactions), load, duration).await?, "committed")
+    } else if args.grpc {
         let endpoints = grpc::connect(&route, &load.topic, producers as usize, load.send_timeout, &access).await?;
-        tokio::spawn(load::run_with(endpoints, load, args.batch, meter.clone(), stop.clone()))
+        (send(endpoints, load, args.batch, duration).await?, "acknowledged")
     } else {
-        tokio::spawn(load::run_with(load::producers(&load, &access), load, args.batch, meter.clone(), stop.clone()))
+        (send(load::producers(&load, &access), load, args.batch, duration).await?, "acknowledged")
     };
-    live(&meter, "acked", common.duration.unwrap_or(Duration::from_secs(10)), &stop).await;
+    common.format.print(&summary, &summary.text(verb))?;
+    Ok(if summary.acked > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+async fn send(senders: Vec<impl Sender>, load: Load, batch: u32, duration: Duration) -> anyhow::Result<Summary> {
+    let (meter, stop) = (Arc::new(Meter::start()), node::shutdown::on_signals());
+    let sending = tokio::spawn(load::run_with(senders, load, batch, meter.clone(), stop.clone()));
+    live(&meter, "acked", duration, &stop).await;
     let took = meter.elapsed();
     stop.cancel();
     sending.await??;
-    let summary = meter.summary(took);
-    common.format.print(&summary, &summary.text("acknowledged"))?;
-    Ok(if summary.acked > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(meter.summary(took))
+}
+
+/// The latencies are those of the half messages.
+async fn commit(transactions: Arc<Transactions>, load: Load, duration: Duration) -> anyhow::Result<Summary> {
+    let (meter, stop) = (Arc::new(Meter::start()), node::shutdown::on_signals());
+    let sending = tokio::spawn(load::run_with(transactions.producers(), load, 1, meter.clone(), stop.clone()));
+    live(&meter, "prepared", duration, &stop).await;
+    stop.cancel();
+    // A busy broker may answer late, and counts what it has committed meanwhile. So that time counts too.
+    let committed = transactions.committed().await;
+    let took = meter.elapsed();
+    sending.await??;
+    transactions.await_commits(meter.summary(took).acked, &meter).await?;
+    Ok(meter.summary(took).at_most(committed?))
 }
 
 /// Prints a line each second, until the time is over or `stop` comes.
