@@ -1,4 +1,4 @@
-//! What all benchmarks do with a cluster: change its files, ask it, wait for it, and read its memory.
+//! What all benchmarks do with a cluster: change its files, ask it, wait for it, and read what it uses.
 
 use admin::mqbench::quick_start::{Node, QuickStart, REPLICAS};
 use anyhow::{Context, bail};
@@ -31,6 +31,14 @@ pub fn status_mib(pid: u32, label: &str) -> anyhow::Result<f64> {
     let kib: f64 =
         line.trim().trim_end_matches("kB").trim().parse().with_context(|| format!("{label} is no number"))?;
     Ok(kib / 1024.0)
+}
+
+/// Returns how long a process has computed, in steps of 10 ms.
+pub fn processor_time(pid: u32) -> anyhow::Result<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The name in parentheses may contain spaces.
+    let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
+    Ok(Duration::from_millis(10 * times.map(str::parse::<u64>).sum::<Result<u64, _>>()?))
 }
 
 pub async fn until(what: &str, condition: impl AsyncFn() -> bool) -> anyhow::Result<()> {

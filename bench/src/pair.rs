@@ -28,7 +28,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    async fn start(variant: &Variant) -> anyhow::Result<Cluster> {
+    pub async fn start(variant: &Variant) -> anyhow::Result<Cluster> {
         let folder = tempfile::Builder::new().prefix("baton-bench-").tempdir().context("cannot make a folder")?;
         let files = QuickStart::lay_out(folder.path(), &variant.programs, Ports::free()?, Form::Controllers)?;
         add_broker_keys(&files, &variant.broker_keys)?;

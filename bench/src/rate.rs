@@ -22,10 +22,22 @@ pub trait Work: Send + Sync + 'static {
 
 /// Does the work `count` times.
 pub async fn repeat(work: Arc<impl Work>, workers: usize, count: u64) -> anyhow::Result<()> {
-    let stop = CancellationToken::new();
+    repeat_within(work, workers, count, Duration::MAX).await.map(drop)
+}
+
+/// As [`repeat`], but begins no further work after `time`. Returns how many messages all of it was about.
+pub async fn repeat_within(work: Arc<impl Work>, workers: usize, count: u64, time: Duration) -> anyhow::Result<u64> {
+    let (messages, stop) = (Arc::default(), CancellationToken::new());
     // Stops the workers even if this future is dropped.
     let _guard = stop.clone().drop_guard();
-    end(start(work, workers, (&Arc::default(), count), &Arc::default(), &stop)).await
+    let mut ended = std::pin::pin!(end(start(work, workers, (&Arc::default(), count), &messages, &stop)));
+    let early = tokio::time::timeout(time, &mut ended).await;
+    stop.cancel();
+    match early {
+        Ok(outcome) => outcome?,
+        Err(_) => ended.await?,
+    }
+    Ok(messages.load(Ordering::Relaxed))
 }
 
 /// Returns how many messages a second each kind of work is about.

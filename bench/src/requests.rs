@@ -10,14 +10,18 @@ use proto::remoting::Frame;
 use serde_json::json;
 
 /// The group of all producers.
-const PRODUCERS: &str = "bench-producers";
+pub const PRODUCERS: &str = "bench-producers";
 /// Most messages that one request returns.
 const BATCH: i32 = 32;
-const INVISIBLE_MS: i64 = 60_000;
+pub const INVISIBLE_MS: i64 = 60_000;
 
 /// SEND_MESSAGE_V2 (310). `properties` has RocketMQ's form.
 pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>) -> Frame {
-    let header = SendMessageRequest {
+    Frame::request(request::SEND_MESSAGE_V2).with_header(&send_header(topic, queue_id, properties)).with_body(body)
+}
+
+pub fn send_header(topic: &str, queue_id: i32, properties: &str) -> SendMessageRequest {
+    SendMessageRequest {
         producer_group: PRODUCERS.into(),
         topic: topic.into(),
         default_topic: "TBW102".into(),
@@ -26,8 +30,7 @@ pub fn send(topic: &str, queue_id: i32, properties: &str, body: impl Into<Bytes>
         born_timestamp: wall_ms(),
         properties: Some(properties.into()),
         ..SendMessageRequest::default()
-    };
-    Frame::request(request::SEND_MESSAGE_V2).with_header(&header).with_body(body)
+    }
 }
 
 /// POP_MESSAGE (200050), which does not wait for messages.

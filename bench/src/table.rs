@@ -57,10 +57,31 @@ impl Figures {
         out
     }
 
+    /// Returns a Markdown table of medians, with a line for each name and a column for each scenario. A value that is
+    /// not a number stands for a failure.
+    pub fn grid(&self, title: &str) -> String {
+        let scenarios = distinct(self.0.iter().map(|it| it.scenario));
+        let mut out = format!("| {title} | {} |\n|---|{}\n", scenarios.join(" | "), "---|".repeat(scenarios.len()));
+        for name in distinct(self.0.iter().map(|it| it.name.as_str())) {
+            let cell = |scenario: &&str| match self.0.iter().find(|it| it.scenario == *scenario && it.name == name) {
+                None => String::new(),
+                Some(figure) if figure.values.iter().any(|it| it.is_nan()) => "error".to_owned(),
+                Some(figure) => number(figure.median()),
+            };
+            out += &format!("| {name} | {} |\n", scenarios.iter().map(cell).collect::<Vec<_>>().join(" | "));
+        }
+        out
+    }
+
     /// Returns the sum of all values of the figures with this name.
     pub fn sum(&self, name: &str) -> f64 {
         self.0.iter().filter(|it| it.name == name).flat_map(|it| &it.values).sum()
     }
+}
+
+fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = std::collections::HashSet::new();
+    texts.filter(|it| seen.insert(*it)).collect()
 }
 
 fn number(number: f64) -> String {
@@ -90,5 +111,22 @@ mod tests {
         "]]
         .assert_eq(&figures.text());
         assert_eq!(figures.sum("lost"), 0.0);
+    }
+
+    #[test]
+    fn a_grid_leaves_gaps_and_hides_no_failed_round() {
+        let mut figures = Figures::default();
+        for value in [3.0, f64::NAN, 5.0] {
+            figures.add("remoting", "send", "1/s", 7.0);
+            figures.add("remoting", "query", "1/s", 9.0);
+            figures.add("grpc", "send", "1/s", value);
+        }
+        expect_test::expect![[r"
+            | rate | remoting | grpc |
+            |---|---|---|
+            | send | 7 | error |
+            | query | 9 |  |
+        "]]
+        .assert_eq(&figures.grid("rate"));
     }
 }
