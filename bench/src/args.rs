@@ -2,6 +2,7 @@
 
 use crate::attack::AttackArgs;
 use crate::consumer_state::ConsumerStateArgs;
+use crate::features::FeaturesArgs;
 use crate::figures::FiguresArgs;
 use crate::footprint::FootprintArgs;
 use crate::protection::ProtectionArgs;
@@ -23,6 +24,8 @@ pub enum Command {
     ConsumerState(ConsumerStateArgs),
     /// Measure what checksums, TLS between replicas and the archive cost in sends to three strict replicas
     Protection(ProtectionArgs),
+    /// Measure each feature through remoting, gRPC and mqproxy, beside a plain send; exit status 1 if one fails
+    Features(FeaturesArgs),
     /// Measure the start, memory and disk of `baton dev`
     Footprint(FootprintArgs),
     /// Measure how a normal producer is served while another client attacks the cluster

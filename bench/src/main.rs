@@ -5,6 +5,7 @@ mod args;
 mod attack;
 mod clients;
 mod consumer_state;
+mod features;
 mod figures;
 mod footprint;
 mod measuring;
@@ -25,6 +26,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::Figures(args) => figures::run(args).await,
         Command::ConsumerState(args) => consumer_state::run(args).await,
         Command::Protection(args) => protection::run(args).await,
+        Command::Features(args) => features::run(args).await,
         Command::Footprint(args) => footprint::run(args).await,
         Command::Attack(args) => attack::run(args).await,
     }
