@@ -104,12 +104,14 @@ dist-test: dist image
 bench: build
 	@"$(TARGET)/release/baton-bench" --help
 
-# Needs Linux, Python, Maven, Go and 15 GB in OUT. It measures ROUNDS of SECONDS, after at most WARM seconds for each JVM.
-# ONLY='shapes batch read queues consumers latency keys addresses slave backlog sync' chooses scenarios, and
-# ONLY='4x16 nats' one shape and one peer.
+# Prints Baton's targets as ratios, at its default settings: to the durable limit, and to peers with and without a sync.
+# Needs Linux, Python, Go, Maven, and 32 GB in OUT. It measures ROUNDS of SECONDS, and warms each JVM for at most WARM.
+# ONLY='nats limit' has all rows without the JVMs, and ONLY='shapes kafka rocketmq' adds these. ONLY also takes the groups
+# shapes, proxy, features, consumers, latency and slow, and the scenarios of the report's rows, as in ONLY='4x16 limit'.
+# The report has all runs in OUT/runs. They are repeated only for another program or other SECONDS, or if you delete them.
 versus: packed-program
 	@python3 -Bu bench/versus/versus.py "$(PACKED)" "$(or $(OUT),$(TARGET)/versus)" --only "$(ONLY)" \
-		--rounds $(or $(ROUNDS),5) --seconds $(or $(SECONDS),5) --warm $(or $(WARM),180)
+		--rounds $(or $(ROUNDS),3) --seconds $(or $(SECONDS),10) --warm $(or $(WARM),120)
 
 # Unoptimized programs, which are built quickly.
 programs: tools

@@ -1,37 +1,21 @@
-"""Warms the systems up, and lets them take turns."""
+"""Runs the cases that the results still lack."""
 
 import time
-from dataclasses import dataclass, field
-from statistics import geometric_mean, mean
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import geometric_mean, mean, median
 
-from processes import Failure, disk_use, output, own_cpu_seconds
-from scenarios import Scenario
-from systems import System
+from processes import Failure, output
+from results import Results, Run
+from scenarios import LIMIT, WAYS, Case, Scenario, Setup
+from systems import SYSTEMS, Jvm, System
 
-DISK_LIMIT = 15e9
-# A run is shortened to about this many messages, which take 5 GB on three replicas.
-MOST_MESSAGES = 1_150_000
 # The seconds of load in one step of a warm-up.
 STEP = 4
-
-
-@dataclass
-class Run:
-    scenario: str
-    system: str
-    seconds: float
-    rate: float
-    p50_ms: float
-    p99_ms: float
-    # Bytes that the disk has read for each one delivered.
-    amplification: float
-    errors: int
-    # Processor time for a message: of servers and load, and of the servers alone.
-    cpu_us: float
-    server_cpu_us: float
-    # What the systems that waited for their turn took meanwhile.
-    waiting_cores: float
-    warm_cap_hit: bool
+# A way of writing that reaches less than this share of the fastest is not the limit, and gets no further round.
+CONTENDER = 0.75
 
 
 def is_steady(rates: list[float], compiler_cores: list[float]) -> bool:
@@ -44,93 +28,91 @@ class Comparison:
     rounds: int
     seconds: float
     warm_cap: float
-    systems: list[System] = field(default_factory=list)
-    runs: list[Run] = field(default_factory=list)
-    warm_ups: list[str] = field(default_factory=list)
-    warm_cap_hit: dict[str, bool] = field(default_factory=dict)
-    highest_rates: dict[tuple[str, str], float] = field(default_factory=dict)
-    highest_disk_use: int = 0
+    stores: Path
+    results: Results
+    # By system. Runs of another build or another length are replaced.
+    builds: dict[str, str]
 
-    def measure(self, scenarios: list[Scenario]) -> None:
-        for system in self.systems:
-            if own := [scenario for scenario in scenarios if scenario.includes(system.name)]:
-                self.warm(system, own)
+    def measure(self, cases: list[Case]) -> None:
+        """Only one cluster exists at a time. A JVM has all its runs in a row, because it needs minutes to get warm."""
+        of_jvms = [case for case in cases if issubclass(SYSTEMS[case.setup.system], Jvm)]
+        # The sides of a ratio run soon after each other, because a machine's speed drifts.
+        names = [case.scenario.name.removeprefix("proxy-") for case in cases]
+        in_turn = sorted(cases, key=lambda case: names.index(case.scenario.name.removeprefix("proxy-")))
+        for case in self.due([case for case in in_turn if case not in of_jvms]):
+            with self.started(case.setup) as system:
+                self.record(system, case, [])
+        for setup in dict.fromkeys(case.setup for case in of_jvms):
+            own = [case for case in of_jvms if case.setup == setup]
+            if any(self.due(own)):
+                with self.started(setup) as system:
+                    assert isinstance(system, Jvm)
+                    flaws = [] if self.warm(system, [case.scenario for case in own]) else ["not steady"]
+                    for case in self.due(own):
+                        self.record(system, case, flaws)
+                        system.purge()
+
+    def current(self, case: Case) -> list[Run]:
+        build = self.builds[case.setup.system]
+        return [run for run in self.results.runs(case) if (run.build, run.seconds) == (build, self.seconds)]
+
+    def due(self, cases: list[Case]) -> Iterator[Case]:
         for number in range(self.rounds):
-            for scenario in scenarios:
-                systems = [system for system in self.systems if scenario.includes(system.name)]
-                first = number % len(systems)
-                for system in systems[first:] + systems[:first]:
-                    self.settle()
-                    self.runs.append(run := self.run(system, scenario, self.seconds))
-                    print(
-                        f"round {number + 1}, {scenario.name}, {system.name}: {run.rate:,.0f}/s, p99 {run.p99_ms:g} ms"
-                    )
+            yield from (case for case in cases if len(self.current(case)) <= number and not self.is_outpaced(case))
 
-    def settle(self) -> None:
-        """Gives JVMs up to two seconds to compile what their last run has queued."""
-        for _ in range(20):
-            before = sum(it.compiler_seconds() for it in self.systems)
-            time.sleep(0.1)
-            if sum(it.compiler_seconds() for it in self.systems) - before < 0.015:
-                return
+    def is_outpaced(self, case: Case) -> bool:
+        def rate(way: str) -> float:
+            return median([run.rate for run in self.current(Case(case.scenario, Setup(LIMIT, way)))] or [0])
 
-    def warm(self, system: System, scenarios: list[Scenario]) -> None:
-        title = f"{system.name} for {scenarios[0].group}"
-        print(f"preparing {title}")
+        return case.setup.system == LIMIT and 0 < rate(case.setup.variant) < CONTENDER * max(map(rate, WAYS))
+
+    @contextmanager
+    def started(self, setup: Setup) -> Iterator[System]:
+        system = SYSTEMS[setup.system](self.stores, setup.variant)
+        try:
+            yield system
+        finally:
+            # A server that has ended is the better explanation of a failure.
+            system.check()
+            system.stop()
+
+    def warm(self, system: Jvm, scenarios: list[Scenario]) -> bool:
+        """Returns whether the system has become steady in time."""
         for scenario in scenarios:
-            self.run(system, scenario, 0.5)
-        if not system.is_jvm:
-            return
+            system.prepare(scenario)
+            system.run(scenario, 0.5)
         rates: list[float] = []
         compiler_cores: list[float] = []
         start = time.monotonic()
-        while not (steady := is_steady(rates, compiler_cores)) and time.monotonic() - start < self.warm_cap:
+        while not is_steady(rates, compiler_cores) and time.monotonic() - start < self.warm_cap:
             compiled = system.compiler_seconds()
-            rates.append(geometric_mean(self.run(system, it, STEP / len(scenarios)).rate for it in scenarios))
+            steps = [system.run(scenario, STEP / len(scenarios)) for scenario in scenarios]
+            rates.append(geometric_mean(max(1, it["acked"]) / it["seconds"] for it in steps))
             compiler_cores.append((system.compiler_seconds() - compiled) / STEP)
-            print(f"warming {title}: {rates[-1]:,.0f}/s, compilers {compiler_cores[-1]:.2f} cores")
-        self.warm_cap_hit[system.name] = not steady
-        state = "steady" if steady else "CAP HIT, not steady"
-        self.warm_ups.append(f"{title}: {state} after {time.monotonic() - start:.0f} s (cap {self.warm_cap:g} s)")
-
-    def run(self, system: System, scenario: Scenario, seconds: float) -> Run:
-        def clocks() -> list[float]:
-            waiting = sum(it.cpu_seconds() for it in self.systems if it is not system)
-            return [time.monotonic(), system.cpu_seconds() + own_cpu_seconds(), system.cpu_seconds(but="load"), waiting]
-
-        highest_rate = self.highest_rates.get((system.name, scenario.name), 1)
-        for it in self.systems:
-            it.set_waiting(it is not system)
-        system.prepare(scenario)
-        # Otherwise the kernel would write one system's pages during another's run.
-        output("sync", "--file-system", system.folder)
-        before = clocks()
-        length = seconds if scenario.keeps_messages() else min(seconds, MOST_MESSAGES / highest_rate)
-        result = system.run(scenario, length)
-        wall, cpu, server_cpu, waiting = (now - then for now, then in zip(clocks(), before, strict=True))
-        system.check()
-        if not (messages := result["acked"]):
-            raise Failure(f"{system.name} has handled no message in {scenario.name}")
-        self.highest_disk_use = max(self.highest_disk_use, disk_use([system.root]))
-        if self.highest_disk_use > DISK_LIMIT:
-            raise Failure(f"the stores have grown over {DISK_LIMIT / 1e9:g} GB: lower SECONDS= or ROUNDS=")
-        if not scenario.keeps_messages():
+            print(f"warming {system.name}: {rates[-1]:,.0f}/s, compilers {compiler_cores[-1]:.2f} cores")
             system.purge()
-        rate = messages / result["seconds"]
-        # The clocks include the load's warm-up.
-        messages += round(rate * result.get("warm_up", 0))
-        self.highest_rates[system.name, scenario.name] = max(highest_rate, rate)
-        return Run(
-            scenario=scenario.name,
-            system=system.name,
-            seconds=result["seconds"],
+        return is_steady(rates, compiler_cores)
+
+    def record(self, system: System, case: Case, flaws: list[str]) -> None:
+        scenario = case.scenario
+        system.prepare(scenario)
+        # Otherwise the kernel would write or discard the blocks of earlier runs during this one.
+        output("sync", "--file-system", self.stores)
+        result = system.run(scenario, self.seconds)
+        system.check()
+        if not result["acked"] or result["seconds"] < 0.99 * self.seconds:
+            raise Failure(f"{case.setup} has not worked for {self.seconds:g} s in {scenario.name}: {result}")
+        rate = result["acked"] / result["seconds"]
+        run = Run(
+            build=self.builds[system.name],
+            seconds=self.seconds,
             rate=rate,
+            mib_per_s=rate * scenario.size / (1 << 20),
             p50_ms=result["p50_us"] / 1000,
             p99_ms=result["p99_us"] / 1000,
-            amplification=result.get("amplification", 0),
-            errors=result["errors"],
-            cpu_us=cpu / messages * 1e6,
-            server_cpu_us=server_cpu / messages * 1e6,
-            waiting_cores=waiting / wall,
-            warm_cap_hit=self.warm_cap_hit.get(system.name, False),
+            flaws=flaws + system.flaws() + ([f"{result['errors']} errors"] if result["errors"] else []),
         )
+        runs = [*self.current(case), run]
+        self.results.save(case, runs)
+        figures = [f"{rate:,.0f}/s", f"p50 {run.p50_ms:g} ms", f"p99 {run.p99_ms:g} ms", *run.flaws]
+        print(f"round {len(runs)}, {scenario.name}, {case.setup}: {', '.join(figures)}")

@@ -1,40 +1,26 @@
-"""Turns runs into Markdown tables and SVG plots."""
+"""Turns the results into Markdown tables."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from statistics import median
 
-from measure import Run
-from scenarios import BATON, BEST_PEER, BROKERS, DISK, LIMIT, SCENARIOS, Target
+from results import Results
+from scenarios import BATON, ROWS, Case, Figure, Row
 
-Figure = Callable[[Run], float]
-PLOTS: dict[str, tuple[str, Figure]] = {
-    "throughput": ("Messages per second (more is better)", lambda it: it.rate),
-    "p99": ("p99 latency in ms (less is better)", lambda it: it.p99_ms),
-    "cpu": ("Processor time of servers and load, µs per message (less is better)", lambda it: it.cpu_us),
-}
-COLORS = {BATON: "#0969da", LIMIT: "#d0d7de", DISK: "#d0d7de"}
-NOT_STEADY = "A JVM with * was not steady when its warm-up ended."
-
-
-def label(runs: list[Run], scenario: str, system: str) -> str:
-    cap_hit = any(it.warm_cap_hit for it in runs if (it.scenario, it.system) == (scenario, system))
-    return f"{system}*" if cap_hit else system
-
-
-def values(runs: list[Run], figure: Figure) -> dict[str, dict[str, list[float]]]:
-    """Returns a figure of each round, by scenario and system."""
-    found: dict[str, dict[str, list[float]]] = {}
-    for run in runs:
-        found.setdefault(run.scenario, {}).setdefault(run.system, []).append(figure(run))
-    return found
+LEGEND = """\
+Three replicas, and bodies of 1 KiB unless a row says otherwise. Baton has its default settings. 4x16 means four
+producers with 16 sends in flight each. A ratio is that of two medians, with the lowest and highest ratio of a round.
+With a consumer the figures are those of the receipts, and `-1000` means 1,000 sends a second. A slowed sync takes 2 ms
+more than the disk needs, and `slow-sync` is one such sync alone.
+"""
+FIGURES: dict[Figure, str] = {"rate": "a second", "mib_per_s": "MiB/s", "p50_ms": "p50, ms", "p99_ms": "p99, ms"}
 
 
 def number(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 
-def spread(rounds: list[float]) -> str:
-    return f"{number(median(rounds))} ({number(min(rounds))}–{number(max(rounds))})"
+def spread(middle: float, rounds: list[float]) -> str:
+    return f"{number(middle)} ({number(min(rounds))}–{number(max(rounds))})"
 
 
 def table(rows: Iterable[list[str]]) -> str:
@@ -44,86 +30,54 @@ def table(rows: Iterable[list[str]]) -> str:
     return "".join(f"| {' | '.join(map(str.ljust, it, widths))} |\n" for it in lines)
 
 
-def figures(runs: list[Run]) -> Iterator[list[str]]:
-    yield ["", "", "messages/s", "p50, ms", "p99, ms", "CPU, µs", "servers, µs", "run, s", "waiting, cores", "errors"]
-    for key in dict.fromkeys((it.scenario, it.system) for it in runs):
-        own = [it for it in runs if (it.scenario, it.system) == key]
-        yield [
-            key[0],
-            label(runs, *key),
-            spread([it.rate for it in own]),
-            number(median(it.p50_ms for it in own)),
-            number(median(it.p99_ms for it in own)),
-            number(median(it.cpu_us for it in own)),
-            number(median(it.server_cpu_us for it in own)),
-            f"{median(it.seconds for it in own):.1f}",
-            f"{median(it.waiting_cores for it in own):.2f}",
-            str(sum(it.errors for it in own)),
-        ]
+def remarks(results: Results, row: Row, other: Case) -> Iterator[str]:
+    if missing := [case.setup.system for case in row.others if not results.runs(case)]:
+        yield f"without {', '.join(dict.fromkeys(missing))}"
+    runs = [(case, run) for case in (Case(row.scenario), other) for run in results.runs(case)]
+    yield from dict.fromkeys(f"{case.setup.system}: {flaw}" for case, run in runs for flaw in run.flaws)
+    if len({run.build for case, run in runs if case.setup.system == BATON}) > 1:
+        yield "two builds of Baton"
+    if len({run.seconds for _, run in runs}) > 1:
+        yield "runs of different lengths"
 
 
-def verdict(runs: list[Run], scenario: str, target: Target) -> list[str] | None:
-    """Divides within each round, because a machine's speed drifts. None if one side has not run."""
-    found = values(runs, lambda run: float(getattr(run, target.figure)))
-    ours, others = found.get(scenario, {}).get(BATON), found.get(target.scenario or scenario, {})
-    system = target.system
-    if system == BEST_PEER:
-        best = max if target.sign == "≥" else min
-        system = best((peer for peer in BROKERS if peer in others), key=lambda peer: median(others[peer]), default="")
-    if not ours or (system is not None and system not in others):
-        return None
-    ratios = ours if system is None else [own / other for own, other in zip(ours, others[system], strict=True)]
-    title = (
-        "" if system is None else f"{label(runs, target.scenario or scenario, system)}, {target.scenario or scenario}"
-    )
-    row = [scenario, target.figure.removesuffix("_ms"), title, spread(ratios)]
-    if target.limit is None:
-        return [*row, "", ""]
-    is_met = median(ratios) >= target.limit if target.sign == "≥" else median(ratios) <= target.limit
-    return [*row, f"{target.sign} {target.limit:g}", "met" if is_met else "missed"]
+def ratio_line(results: Results, row: Row) -> list[str]:
+    target = "" if row.target is None else f"{'≤' if row.is_upper_limit() else '≥'} {row.target:g}"
+    ours, others = results.rounds(Case(row.scenario), row.figure), [it for it in row.others if results.runs(it)]
+    if not (ours and others):
+        return [row.title, row.scenario.name, "", "", target, "not measured", ""]
+    other = max(others, key=lambda case: results.median(case, row.figure))
+    theirs = results.rounds(other, row.figure)
+    ratio = median(ours) / median(theirs)
+    # One side may have had more rounds. Then the ratio of the medians can lie beyond those of the common rounds.
+    measured = spread(ratio, [ratio, *(own / their for own, their in zip(ours, theirs, strict=False))])
+    outcome = ""
+    if row.target is not None:
+        is_reached = ratio <= row.target if row.is_upper_limit() else ratio >= row.target
+        outcome = "reached" if is_reached else "missed"
+    side = other.scenario.name if other.setup.system == BATON else str(other.setup)
+    return [row.title, row.scenario.name, side, measured, target, outcome, "; ".join(remarks(results, row, other))]
 
 
-def multiples(runs: list[Run]) -> Iterator[list[str]]:
-    yield ["", "Baton's", "as a multiple of", "measured", "target", ""]
-    yield from filter(None, (verdict(runs, each.name, target) for each in SCENARIOS for target in each.targets))
+def ratios(results: Results) -> Iterator[list[str]]:
+    yield ["Baton's", "scenario", "other side", "ratio", "target", "result", "remarks"]
+    yield from (ratio_line(results, row) for row in ROWS)
 
 
-def tables(runs: list[Run]) -> str:
-    legend = (
-        "Medians of the rounds, with their range. CPU is the processor time of servers and load for one message.\n"
-        "With a consumer, rate and latencies are those of the receipts. Beside a backlog, the latencies are of sends.\n"
-        f'"Waiting" is what the idle systems took meanwhile. {NOT_STEADY}\n'
-    )
-    return "\n".join([legend, table(figures(runs)), table(multiples(runs))])
+def figures(results: Results) -> Iterator[list[str]]:
+    yield ["scenario", "system", *FIGURES.values(), "rounds", "build", "flaws"]
+    cases = list(dict.fromkeys(case for row in ROWS for case in row.cases()))
+    scenarios = [case.scenario for case in cases]
+    for case in sorted(cases, key=lambda case: scenarios.index(case.scenario)):
+        if runs := results.runs(case):
+            spreads = [spread(results.median(case, figure), results.rounds(case, figure)) for figure in FIGURES]
+            flaws = "; ".join(dict.fromkeys(flaw for run in runs for flaw in run.flaws))
+            rounds = f"{len(runs)} × {runs[0].seconds:g} s"
+            yield [case.scenario.name, str(case.setup), *spreads, rounds, runs[0].build, flaws]
 
 
-def panel(title: str, systems: dict[str, list[float]]) -> Iterator[str]:
-    scale = 240 / (max(max(it) for it in systems.values()) or 1)
-    yield f'<text font-weight="bold">{title}</text>'
-    for row, (system, rounds) in enumerate(systems.items(), 1):
-        y, color = 20 * row, COLORS.get(system, "#8c959f")
-        low, high = 76 + min(rounds) * scale, 76 + max(rounds) * scale
-        yield f'<text y="{y}">{system}</text>'
-        yield f'<rect x="76" y="{y - 11}" width="{median(rounds) * scale:.1f}" height="14" fill="{color}"/>'
-        yield f'<path d="M{low:.1f} {y - 4}H{high:.1f}" stroke="#1f2328"/>'
-        yield f'<text x="{high + 6:.1f}" y="{y}">{number(median(rounds))}</text>'
-
-
-def plot(runs: list[Run], title: str, figure: Figure) -> str:
-    panels, parts = list(values(runs, figure).items()), []
-    shapes = {f"{it.producers}x{it.inflight}": f"{it.producers} × {it.inflight} in flight" for it in SCENARIOS}
-    y = 76
-    for first in range(0, len(panels), 2):
-        row = panels[first : first + 2]
-        for x, (name, systems) in zip([16, 416], row, strict=False):
-            bars = {label(runs, name, system): rounds for system, rounds in systems.items()}
-            parts += [f'<g transform="translate({x} {y})">', *panel(shapes.get(name, name), bars), "</g>"]
-        y += 36 + 20 * max(len(systems) for _, systems in row)
-    note = NOT_STEADY if any(it.warm_cap_hit for it in runs) else ""
-    head = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 816 {y - 16}" font-family="sans-serif" font-size="12">',
-        '<rect width="100%" height="100%" fill="white"/>',
-        f'<text x="16" y="26" font-size="16" font-weight="bold">{title}</text>',
-        f'<text x="16" y="46">Three replicas, 1 KiB. Median and range. Each panel has its own scale. {note}</text>',
-    ]
-    return "\n".join([*head, *parts, "</svg>\n"])
+def tables(results: Results) -> str:
+    own = [case for row in ROWS for case in row.cases() if case.setup.system == BATON]
+    builds = {run.build for case in own for run in results.runs(case)}
+    warning = [f"**The rows come from {len(builds)} builds of Baton.**\n"] if len(builds) > 1 else []
+    return "\n".join([LEGEND, table(figures(results)), table(ratios(results)), *warning])

@@ -1,157 +1,116 @@
 """What is measured, and Baton's targets."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from typing import Literal
 
 BATON, ROCKETMQ, KAFKA, NATS, LIMIT, DISK = "Baton", "RocketMQ", "Kafka", "NATS", "limit", "disk"
-# In the place of a peer: the one with the best figure.
-BEST_PEER = "best peer"
+PEERS = (NATS, KAFKA, ROCKETMQ)
+# A peer syncs every message, or has its default settings, with which it syncs none.
+SYNC, DEFAULTS = "sync", "defaults"
+WAYS = ("msync", "ahead", "ring")
 
-# Of a run: messages a second, latencies, and the bytes that the disk has read for each one delivered.
-Figure = Literal["rate", "p50_ms", "p99_ms", "amplification"]
-
-
-@dataclass
-class Target:
-    """A limit for a figure of Baton's, divided by the same figure of `system` in `scenario`."""
-
-    figure: Figure
-    sign: Literal["≥", "≤"]
-    limit: float | None
-    # Without a system the figure is not divided.
-    system: str | None = BATON
-    # By default the target's own.
-    scenario: str | None = None
+Figure = Literal["rate", "mib_per_s", "p50_ms", "p99_ms"]
 
 
-@dataclass(eq=False)
+@dataclass(frozen=True)
+class Setup:
+    system: str
+    # SYNC or DEFAULTS for a peer, and one of the WAYS for the limit.
+    variant: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.system} ({self.variant})" if self.variant else self.system
+
+
+@dataclass(frozen=True)
 class Scenario:
     name: str
-    # The scenarios of a group take turns in each round.
-    group: str
     producers: int = 4
     inflight: int = 16
-    peers: tuple[str, ...] = ()
-    targets: list[Target] = field(default_factory=list)
-    # With `end-to-end` and a consumer, rate and latencies are those of the receipts.
-    load: Literal["send", "read", "end-to-end", "cold", "warm"] = "send"
-    consumer: Literal["pull", "pop", "grpc"] | None = None
+    size: int = 1024
+    # With a consumer, rate and latencies are those of the receipts. NATS has only one kind.
+    consumer: Literal["pop", "grpc"] | None = None
     # Sends a second. By default as many as are acknowledged.
     rate: int | None = None
     # Further options of mqbench.
     options: str = ""
-    batch: int = 1
-    queues: int = 8
-    flush: str = "ASYNC_FLUSH"
-
-    def includes(self, system: str) -> bool:
-        return system == BATON or system in self.peers
-
-    def keeps_messages(self) -> bool:
-        return self.load in ("read", "cold", "warm")
+    through_proxy: bool = False
+    # What tests/preload adds to each sync.
+    sync_delay_ms: int = 0
 
 
-def at_least(limit: float | None, system: str = BATON, scenario: str | None = None) -> Target:
-    return Target("rate", "≥", limit, system, scenario)
+@dataclass(frozen=True)
+class Case:
+    """What is run once in each round."""
+
+    scenario: Scenario
+    setup: Setup = Setup(BATON)
 
 
-def shape(producers: int, inflight: int, of_nats: float) -> Scenario:
-    targets = [at_least(8, ROCKETMQ), at_least(2.5, KAFKA), at_least(of_nats, NATS), at_least(0.45, LIMIT)]
-    if inflight == 16:
-        targets.append(Target("p99_ms", "≤", 0.1, ROCKETMQ))
-    return Scenario(f"{producers}x{inflight}", "shapes", producers, inflight, (*BROKERS, LIMIT), targets)
+@dataclass(frozen=True)
+class Row:
+    """A figure of Baton's in `scenario`, divided by the highest such figure of the `others`."""
+
+    group: str
+    title: str
+    scenario: Scenario
+    others: tuple[Case, ...]
+    target: float | None
+    figure: Figure = "rate"
+
+    def cases(self) -> tuple[Case, ...]:
+        return Case(self.scenario), *self.others
+
+    def is_upper_limit(self) -> bool:
+        return self.figure in ("p50_ms", "p99_ms")
 
 
-def consuming(name: str, group: str, *targets: Target, options: str = "", rate: int | None = None) -> Scenario:
-    return Scenario(name, group, load="end-to-end", consumer="pull", targets=list(targets), options=options, rate=rate)
+SHAPES = [Scenario(f"{count}x{inflight}", count, inflight) for count, inflight in [(1, 1), (8, 1), (4, 16), (4, 256)]]
+PLAIN, DEEPEST = SHAPES[2:]
+POP, GRPC = Scenario("pop", consumer="pop"), Scenario("grpc", consumer="grpc")
+POP_AT_RATE, GRPC_AT_RATE = (replace(it, name=f"{it.name}-1000", rate=1000) for it in (POP, GRPC))
+# Both have 4 MiB in flight.
+LARGE, HUGE = Scenario("64k", 1, 64, size=64 << 10), Scenario("1m", 1, 4, size=1 << 20)
+SLOW_SEND = Scenario("slow-send", 1, 1, sync_delay_ms=2)
+# At this rate a message never waits for the syncs of the one before.
+SLOW_POP = replace(SLOW_SEND, name="slow-pop", consumer="pop", rate=50)
 
 
-def at_rate(rate: int) -> list[Scenario]:
-    """The peers have one way to consume, which stands beside each of Baton's."""
+def shape_rows() -> list[Row]:
+    rows = []
+    for shape, target in zip(SHAPES, [0.8, 0.85, 0.8, 0.75], strict=True):
+        ways = tuple(Case(shape, Setup(LIMIT, way)) for way in WAYS)
+        rows.append(Row("shapes", "sends, to the durable limit", shape, ways, target))
+    for shape, target in zip(SHAPES, [2, 2, 2.7, 2], strict=True):
+        peers = tuple(Case(shape, Setup(peer, SYNC)) for peer in PEERS)
+        rows.append(Row("shapes", "sends, to the best peer that syncs", shape, peers, target))
+    for peer in PEERS:
+        for shape, target in [(PLAIN, 1.2), (DEEPEST, 1.5)]:
+            title, other = f"sends, to {peer} without a sync", Case(shape, Setup(peer, DEFAULTS))
+            rows.append(Row("shapes", title, shape, (other,), target if peer == NATS else None))
+    for shape in SHAPES:
+        proxied = replace(shape, name=f"proxy-{shape.name}", through_proxy=True)
+        rows.append(Row("proxy", "sends through mqproxy, to direct", proxied, (Case(shape),), 0.85))
+    return rows
 
-    def beside_peers(limit: float) -> list[Target]:
-        return [Target("p99_ms", "≤", limit, BEST_PEER, f"pull-{rate}")]
 
-    grpc_targets = beside_peers(0.5) + ([Target("p99_ms", "≤", 1.5, scenario=f"pop-{rate}")] if rate == 5000 else [])
+def feature_rows() -> list[Row]:
+    plain = (Case(PLAIN),)
+    nats = (Case(replace(POP, name="receive"), Setup(NATS, SYNC)),)
+    nats_at_rate = (Case(replace(POP_AT_RATE, name="receive-1000"), Setup(NATS, SYNC)),)
+    one_sync = (Case(replace(SLOW_SEND, name="slow-sync"), Setup(DISK)),)
+    grpc_send, transaction = Scenario("grpc-4x16", options="--grpc"), Scenario("transaction", options="--transaction")
     return [
-        Scenario(f"pull-{rate}", "latency", peers=BROKERS, load="end-to-end", consumer="pull", rate=rate),
-        Scenario(f"pop-{rate}", "latency", targets=beside_peers(0.3), load="end-to-end", consumer="pop", rate=rate),
-        Scenario(f"grpc-{rate}", "latency", targets=grpc_targets, load="end-to-end", consumer="grpc", rate=rate),
+        Row("features", "sends over gRPC, to remoting", grpc_send, plain, 0.7),
+        Row("consumers", "received a second, to NATS with a sync", POP, nats, 3),
+        Row("consumers", "received a second, to NATS with a sync", GRPC, nats, 2.5),
+        Row("latency", "p99 to receipt, to NATS with a sync", POP_AT_RATE, nats_at_rate, 0.5, "p99_ms"),
+        Row("latency", "p99 to receipt, to NATS with a sync", GRPC_AT_RATE, nats_at_rate, 0.7, "p99_ms"),
+        Row("features", "committed transactions, to plain sends", transaction, plain, 0.4),
+        Row("features", "bytes a second with 1 MiB, to 64 KiB", HUGE, (Case(LARGE),), 0.9, "mib_per_s"),
+        Row("slow", "p50 of a send, in slowed syncs", SLOW_SEND, one_sync, 1.3, "p50_ms"),
+        Row("slow", "p50 of a send until its pop, in slowed syncs", SLOW_POP, one_sync, 2.4, "p50_ms"),
     ]
 
 
-BROKERS = (ROCKETMQ, KAFKA, NATS)
-SCENARIOS = [
-    shape(1, 1, of_nats=2),
-    shape(8, 1, of_nats=2.5),
-    shape(4, 16, of_nats=2.5),
-    shape(4, 256, of_nats=2.5),
-    Scenario("grpc-4x16", "shapes", targets=[at_least(0.7, scenario="4x16")], options="--grpc"),
-    Scenario("batch", "batch", inflight=4, peers=(LIMIT,), targets=[at_least(0.6, LIMIT)], batch=50),
-    Scenario("read", "read", inflight=32, peers=(ROCKETMQ,), targets=[at_least(10, ROCKETMQ)], load="read"),
-    Scenario("8-queues", "queues", peers=(ROCKETMQ,), targets=[at_least(None, ROCKETMQ)]),
-    Scenario(
-        "1024-queues",
-        "queues",
-        peers=(ROCKETMQ,),
-        targets=[at_least(None, ROCKETMQ), at_least(0.9, scenario="8-queues")],
-        queues=1024,
-    ),
-    Scenario(
-        "pull",
-        "consumers",
-        peers=BROKERS,
-        targets=[at_least(6, KAFKA), at_least(6, ROCKETMQ)],
-        load="end-to-end",
-        consumer="pull",
-    ),
-    Scenario("pop", "consumers", targets=[at_least(3, NATS, "pull")], load="end-to-end", consumer="pop"),
-    Scenario(
-        "grpc",
-        "consumers",
-        targets=[at_least(2.5, NATS, "pull"), at_least(0.8, scenario="pop")],
-        load="end-to-end",
-        consumer="grpc",
-    ),
-    Scenario(
-        "256-queues",
-        "consumers",
-        targets=[at_least(0.85, scenario="pull")],
-        load="end-to-end",
-        consumer="pull",
-        queues=256,
-    ),
-    *at_rate(1000),
-    *at_rate(5000),
-    Scenario("counting-keys", "keys", load="end-to-end", options="--keys counting"),
-    Scenario("random-keys", "keys", targets=[at_least(0.95, scenario="counting-keys")], load="end-to-end"),
-    consuming("same-address", "addresses", options="--groups 20 --consumer-address 127.0.0.2", rate=1000),
-    consuming(
-        "own-address",
-        "addresses",
-        Target("p50_ms", "≤", 1.2, scenario="same-address"),
-        options="--groups 20",
-        rate=1000,
-    ),
-    consuming("from-master", "slave", rate=10),
-    consuming("from-slave", "slave", Target("p50_ms", "≤", 2, scenario="from-master"), options="--from-slave", rate=10),
-    Scenario("warm-backlog", "backlog", load="warm", options="--queues 2", queues=64),
-    Scenario(
-        "cold-backlog",
-        "backlog",
-        targets=[Target("amplification", "≤", 3, None), Target("p99_ms", "≤", 1.5, scenario="warm-backlog")],
-        load="cold",
-        options="--queues 2",
-        queues=64,
-    ),
-    Scenario("cold-log", "backlog", targets=[Target("amplification", "≤", 1.2, None)], load="cold", queues=64),
-    Scenario(
-        "sync",
-        "sync",
-        64,
-        1,
-        peers=(ROCKETMQ, DISK),
-        targets=[at_least(3, ROCKETMQ), at_least(None, DISK)],
-        flush="SYNC_FLUSH",
-    ),
-]
+ROWS = shape_rows() + feature_rows()

@@ -1,20 +1,19 @@
-"""How each system is started, loaded and emptied. Ports are fixed, because the network namespace is the run's own."""
+"""How each system is started and loaded. Ports are fixed, because the network namespace is the run's own."""
 
 import json
-import os
+import re
 import select
 import shutil
-import time
+import struct
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import Path
-from subprocess import DEVNULL, PIPE, Popen
+from subprocess import PIPE, Popen
 from typing import TypedDict, cast
 
-from processes import Failure, can_raise_priority, cpu_seconds, disk_use, listens, output, read_bytes, wait_until
-from programs import installed
-from scenarios import BATON, DISK, KAFKA, LIMIT, NATS, ROCKETMQ, Scenario
+from processes import Failure, cpu_seconds, disk_use, listens, output, wait_until
+from programs import PRELOAD, installed
+from scenarios import BATON, DISK, KAFKA, LIMIT, NATS, ROCKETMQ, SYNC, Scenario
 
 REPLICAS = range(3)
 MIB = 1 << 20
@@ -22,14 +21,7 @@ MIB = 1 << 20
 WARM_UP = 0.5
 
 
-class Extras(TypedDict, total=False):
-    # Seconds of load before the measurement.
-    warm_up: float
-    # Bytes that the disk has read for each one delivered.
-    amplification: float
-
-
-class Result(Extras):
+class Result(TypedDict):
     """What each load generator prints, with the names of `mqbench --json`."""
 
     acked: int
@@ -43,36 +35,46 @@ def parse(text: str) -> Result:
     return cast(Result, json.loads(text))
 
 
-def peer_arguments(scenario: Scenario, seconds: float) -> list[str]:
-    """PRODUCERS INFLIGHT SECONDS RATE WARM_UP. A rate of 0 is none, and with a warm-up there is a consumer."""
-    inflight = 4096 if scenario.rate else scenario.inflight
-    warm_up = WARM_UP if scenario.consumer else 0
-    return [str(number) for number in (scenario.producers, inflight, seconds, scenario.rate or 0, warm_up)]
+class SlowDisk:
+    """Delays the syncs of the programs that begin with `prefix`. tests/preload/src/control.rs describes the page."""
 
+    PAGE = struct.Struct("=qIIQ")
+    SLOW = 3
 
-def peer_result(text: str, scenario: Scenario) -> Result:
-    return {**parse(text), "warm_up": WARM_UP if scenario.consumer else 0}
+    def __init__(self, folder: Path, delay_ms: int) -> None:
+        self.page = folder / "preload-control"
+        self.page.write_bytes(self.PAGE.pack(0, self.SLOW, delay_ms, 0))
+        library = installed(PRELOAD) / "debug/libbaton_preload.so"
+        variables = [f"LD_PRELOAD={library}", f"BATON_PRELOAD_CONTROL={self.page}", f"BATON_PRELOAD_FOLDER={folder}"]
+        self.prefix = ["env", *variables]
+
+    def check(self, result: Result) -> Result:
+        """A program that syncs without libc would escape the delay, and seem fast."""
+        if self.PAGE.unpack(self.page.read_bytes())[-1] < result["acked"]:
+            raise Failure("tests/preload has delayed fewer syncs than there were messages")
+        return result
 
 
 class System(ABC):
     name: str
-    is_jvm = False
+    # The entries of `programs.RECIPES` that it needs. The first one has its version.
+    programs: tuple[str, ...] = ()
 
-    def __init__(self, root: Path, flush: str) -> None:
-        self.root, self.folder, self.flush = root, root / self.name, flush
+    def __init__(self, root: Path, variant: str) -> None:
+        self.root, self.folder, self.variant = root, root / self.name, variant
         self.processes: dict[str, Popen[str]] = {}
         self.folder.mkdir()
 
     @abstractmethod
     def prepare(self, scenario: Scenario) -> None:
-        """Starts and creates what the next run needs, unless it exists."""
+        """Starts what the next run needs. Only a JVM has more than one run."""
 
     @abstractmethod
     def run(self, scenario: Scenario, seconds: float) -> Result: ...
 
-    @abstractmethod
-    def purge(self) -> None:
-        """Frees the disk. This happens between runs, so that no system pays for deleting while it is measured."""
+    def flaws(self) -> list[str]:
+        """What was wrong with the cluster in the last run."""
+        return []
 
     def spawn(self, name: str, *command: object, port: int | None = None, piped: bool = False) -> None:
         with open(self.folder / f"{name}.out", "w") as log:
@@ -95,25 +97,20 @@ class System(ABC):
             process.communicate()
         shutil.rmtree(self.folder)
 
-    def cpu_seconds(self, but: str = "") -> float:
-        return cpu_seconds(Path(f"/proc/{it.pid}/stat") for name, it in self.processes.items() if name != but)
-
-    def compiler_seconds(self) -> float:
-        threads = (stat for it in self.processes.values() for stat in Path(f"/proc/{it.pid}/task").glob("*/stat"))
-        return cpu_seconds(threads, "CompilerThre")
-
-    def set_waiting(self, is_waiting: bool) -> None:
-        """Lets a JVM have only idle time while it waits: it is never quiet. Stopping it would start elections."""
-        if self.is_jvm and can_raise_priority():
-            policy = os.SCHED_IDLE if is_waiting else os.SCHED_OTHER
-            for thread in (name for it in self.processes.values() for name in os.listdir(f"/proc/{it.pid}/task")):
-                with suppress(ProcessLookupError):
-                    os.sched_setscheduler(int(thread), policy, os.sched_param(0))
-
     def configure(self, name: str, settings: Mapping[str, object]) -> Path:
         path = self.folder / f"{name}.conf"
         path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         return path
+
+
+class Jvm(System):
+    @abstractmethod
+    def purge(self) -> None:
+        """Frees the disk. This happens between runs, so that no system pays for deleting while it is measured."""
+
+    def compiler_seconds(self) -> float:
+        threads = (stat for it in self.processes.values() for stat in Path(f"/proc/{it.pid}/task").glob("*/stat"))
+        return cpu_seconds(threads, "CompilerThre")
 
     def java(self) -> list[object]:
         libraries = installed(self.name)
@@ -123,31 +120,33 @@ class System(ABC):
 
 
 class Baton(System):
-    """A nameserver with a controller in it, and three brokers."""
+    """A nameserver with a controller in it, and three brokers. Their files have only addresses and folders."""
 
     name = BATON
-    port = 10000
-    own_settings: Mapping[str, object] = {}
-    LOG_FILE = 128 * MIB
-    BACKLOG = 300_000
-    # The backlog that is read from the disk.
-    COLD_TOPIC, COLD_MESSAGES, COLD_SIZE = "cold", 250_000, 4096
-
-    def __init__(self, root: Path, flush: str) -> None:
-        super().__init__(root, flush)
-        self.namesrv = f"127.0.0.1:{self.port}"
-        self.broker_ports = [self.port + 100 * (it + 1) for it in REPLICAS]
-        self.topics: set[str] = set()
-        self.backlogs: dict[str, int] = {}
+    NAMESRV, CONTROLLER, PROXY = 10000, 10010, 10020
+    BROKERS = (10100, 10200, 10300)
+    slow_disk: SlowDisk | None = None
+    sync_state_set = ""
 
     def server(self, kind: str, name: str) -> list[object]:
-        return [self.root / f"mq{kind}"]
+        prefix = self.slow_disk.prefix if self.slow_disk and kind == "broker" else []
+        return [*prefix, self.root / f"mq{kind}"]
 
-    def start(self) -> None:
-        controller = f"127.0.0.1:{self.port + 10}"
+    def own_settings(self) -> Mapping[str, object]:
+        return {}
+
+    def prepare(self, scenario: Scenario) -> None:
+        if not self.processes:
+            self.start(scenario)
+        self.sync_state_set = wait_until(f"three replicas of {self.name} are in sync", self.whole_set)
+
+    def start(self, scenario: Scenario) -> None:
+        if scenario.sync_delay_ms:
+            self.slow_disk = SlowDisk(self.folder, scenario.sync_delay_ms)
+        namesrv, controller = f"127.0.0.1:{self.NAMESRV}", f"127.0.0.1:{self.CONTROLLER}"
         settings: dict[str, object] = {
             "bindAddress": "127.0.0.1",
-            "listenPort": self.port,
+            "listenPort": self.NAMESRV,
             "enableControllerInNamesrv": "true",
             "controllerDLegerGroup": "versus",
             "controllerDLegerPeers": f"n0-{controller}",
@@ -156,154 +155,96 @@ class Baton(System):
             "kvConfigPath": self.folder / "kvConfig.json",
         }
         file = self.configure("namesrv", settings)
-        self.spawn("namesrv", *self.server("namesrv", "namesrv"), "-c", file, port=self.port + 10)
-        for port in self.broker_ports:
+        self.spawn("namesrv", *self.server("namesrv", "namesrv"), "-c", file, port=self.CONTROLLER)
+        for port in self.BROKERS:
             name = f"broker-{port}"
             settings = {
                 **dict.fromkeys(["bindAddress", "brokerIP1", "brokerIP2"], "127.0.0.1"),
-                **dict.fromkeys(["totalReplicas", "inSyncReplicas", "minInSyncReplicas"], len(REPLICAS)),
                 "brokerName": "versus",
                 "listenPort": port,
                 "haListenPort": port + 1,
-                "namesrvAddr": self.namesrv,
+                "namesrvAddr": namesrv,
                 "enableControllerMode": "true",
                 "controllerAddr": controller,
-                "allAckInSyncStateSet": "true",
-                "flushDiskType": self.flush,
                 "storePathRootDir": self.folder / name,
-                "mappedFileSizeCommitLog": self.LOG_FILE,
-                "deleteWhen": ";".join(f"{hour:02}" for hour in range(24)),
-                "cleanResourceInterval": 500,
-                **self.own_settings,
+                **self.own_settings(),
             }
             self.spawn(name, *self.server("broker", name), "-c", self.configure(name, settings))
-        probe = "send -t probe --producers 1 --rate 1 --duration 0.2"
-        wait_until(f"three replicas of {self.name} acknowledge", lambda: self.mqbench(probe), pause=0.5)
+        wait_until(f"three replicas of {self.name} are in sync", self.whole_set)
+        # The first send creates the topic, with eight queues.
+        probe = "send --producers 1 --rate 1 --duration 0.1"
+        wait_until(f"{self.name} acknowledges", lambda: self.mqbench(probe, self.NAMESRV))
+        if scenario.through_proxy:
+            keys = ["bindAddress=127.0.0.1", f"remotingListenPort={self.PROXY}"]
+            self.spawn("proxy", self.root / "mqproxy", "-n", namesrv, *keys, port=self.PROXY)
+            wait_until("the proxy passes a send on", lambda: self.mqbench(probe, self.PROXY))
 
-    def mqbench_command(self, line: str, size: int = 1024) -> list[str]:
-        return [str(self.root / "mqbench"), *line.split(), "--size", str(size), "--json", "-n", self.namesrv]
-
-    def mqbench(self, line: str, size: int = 1024) -> Result:
-        return parse(output(*self.mqbench_command(line, size)))
+    def mqbench(self, line: str, port: int) -> str:
+        return output(self.root / "mqbench", *line.split(), "--json", "-n", f"127.0.0.1:{port}")
 
     def mqadmin(self, line: str) -> str:
-        return output(self.root / "mqadmin", *line.split(), "-n", self.namesrv)
+        return output(self.root / "mqadmin", *line.split(), "-n", f"127.0.0.1:{self.NAMESRV}")
 
-    def prepare(self, scenario: Scenario) -> None:
-        if not self.processes:
-            self.start()
-        match scenario.load:
-            case "cold" | "warm":
-                self.create("live", 8)
-                self.create(self.COLD_TOPIC, scenario.queues)
-                self.fill(self.COLD_TOPIC, self.COLD_MESSAGES, "--inflight 64", self.COLD_SIZE)
-                self.cool()
-                if scenario.load == "warm":
-                    self.mqbench(f"consume -t {self.COLD_TOPIC} {scenario.options}", self.COLD_SIZE)
-            case "read":
-                self.create(scenario.name, scenario.queues)
-                self.fill(scenario.name, self.BACKLOG, "--inflight 4 --batch 50")
-            case _:
-                self.create(scenario.name, scenario.queues)
+    def whole_set(self) -> str:
+        """Returns the epochs of master and SyncStateSet, or nothing unless all replicas are in sync."""
+        text = self.mqadmin(f"getSyncStateSet -a 127.0.0.1:{self.CONTROLLER} -b versus")
+        return " ".join(re.findall(r"Epoch\s+\d+", text)) if text.count("\nInSyncReplica") == len(REPLICAS) else ""
 
-    def create(self, topic: str, queues: int) -> None:
-        if topic not in self.topics:
-            self.mqadmin(f"updateTopic -c DefaultCluster -t {topic} -r {queues} -w {queues}")
-            wait_until(f"{self.name} has a route", lambda: self.mqadmin(f"topicRoute -t {topic}"))
-            self.topics.add(topic)
-
-    def fill(self, topic: str, messages: int, options: str, size: int = 1024) -> None:
-        while (stored := self.backlogs.get(topic, 0)) < messages:
-            self.backlogs[topic] = stored + self.mqbench(f"send -t {topic} {options} --duration 0.3", size)["acked"]
-
-    def cool(self) -> None:
-        """Takes the logs out of the page cache. That keeps what a process has mapped, so the servers start anew."""
-        for process in self.processes.values():
-            process.terminate()
-        while self.processes:
-            self.processes.popitem()[1].communicate()
-        for path in self.folder.glob("broker-*/commitlog/0*"):
-            with open(path, "rb") as log:
-                os.fsync(log)
-                os.posix_fadvise(log.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        self.start()
+    def flaws(self) -> list[str]:
+        return [] if self.whole_set() == self.sync_state_set else ["the SyncStateSet has changed"]
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        shape = f"-t {scenario.name} --producers {scenario.producers} {scenario.options}"
-        shape += f" --rate {scenario.rate}" if scenario.rate else f" --inflight {scenario.inflight}"
-        match scenario.load:
-            case "send":
-                return self.mqbench(f"send {shape} --batch {scenario.batch} --duration {seconds} --send-timeout 20")
-            case "end-to-end":
-                consumers = f"--consumer {scenario.consumer}" if scenario.consumer else "--groups 0"
-                line = f"end-to-end {shape} {consumers} --duration {seconds} --warm-up {WARM_UP} --send-timeout 20"
-                report = json.loads(output(*self.mqbench_command(line)))
-                result = cast(Result, report["received" if scenario.consumer else "sent"])
-                return {**result, "errors": report["sent"]["errors"] + report["received"]["errors"], "warm_up": WARM_UP}
-            case "read":
-                return self.read(f"consume {shape}", seconds)
-            case "cold" | "warm":
-                line = f"consume -t {self.COLD_TOPIC} {scenario.options}"
-                # Only the first pass is cold.
-                return self.read_beside_sends(line, seconds if scenario.load == "warm" else 0)
+        line = f"--producers {scenario.producers} --size {scenario.size} --duration {seconds} --send-timeout 20"
+        line += f" --rate {scenario.rate}" if scenario.rate else f" --inflight {scenario.inflight}"
+        port = self.PROXY if scenario.through_proxy else self.NAMESRV
+        if scenario.consumer:
+            line = f"end-to-end {line} --consumer {scenario.consumer} --warm-up {WARM_UP}"
+            report = json.loads(self.mqbench(f"{line} {scenario.options}", port))
+            result = cast(Result, report["received"])
+            result["errors"] += report["sent"]["errors"]
+        else:
+            result = parse(self.mqbench(f"send {line} {scenario.options}", port))
+        return self.slow_disk.check(result) if self.slow_disk else result
 
-    def read(self, line: str, seconds: float, size: int = 1024) -> Result:
-        total = Result(acked=0, errors=0, seconds=0, p50_us=0, p99_us=0)
-        while total["seconds"] <= seconds:
-            one_pass = self.mqbench(line, size)
-            total["acked"] += one_pass["acked"]
-            total["errors"] += one_pass["errors"]
-            total["seconds"] += one_pass["seconds"]
-            total["p50_us"] = max(total["p50_us"], one_pass["p50_us"])
-            total["p99_us"] = max(total["p99_us"], one_pass["p99_us"])
-        return total
 
-    def read_beside_sends(self, line: str, seconds: float) -> Result:
-        """Reads a backlog at least once. The rate is the reader's, and the latencies are those of the sends."""
-        live = self.mqbench_command("end-to-end -t live --groups 0 --rate 2000 --warm-up 1 --duration 600")
-        with Popen(live, stdout=PIPE, stderr=DEVNULL, text=True) as sender:
-            # The first sends to servers that have just started are slow without any reader.
-            time.sleep(1)
-            before = read_bytes(process.pid for process in self.processes.values())
-            try:
-                read = self.read(line, seconds, self.COLD_SIZE)
-            finally:
-                sender.terminate()
-            from_disk = read_bytes(process.pid for process in self.processes.values()) - before
-            sent = json.loads(sender.communicate()[0])["sent"]
-        amplification = from_disk / max(1, read["acked"] * self.COLD_SIZE)
-        read["errors"] += sent["errors"]
-        return {**read, "p50_us": sent["p50_us"], "p99_us": sent["p99_us"], "amplification": amplification}
+class RocketMq(Baton, Jvm):
+    """The same cluster, with mqbench as its client too. At its defaults the master alone acknowledges."""
+
+    name = ROCKETMQ
+    programs = (ROCKETMQ,)
+
+    def own_settings(self) -> Mapping[str, object]:
+        durable = {
+            **dict.fromkeys(["totalReplicas", "inSyncReplicas", "minInSyncReplicas"], len(REPLICAS)),
+            "allAckInSyncStateSet": "true",
+            "flushDiskType": "SYNC_FLUSH",
+        }
+        return {
+            **(durable if self.variant == SYNC else {}),
+            # Otherwise it refuses sends that have waited for 200 ms.
+            "waitTimeMillsInSendQueue": 20_000,
+            # Without these two an idle broker takes a third of a core.
+            "timerFlushIntervalMs": 60_000,
+            "transactionMetricFlushInterval": 300,
+            # For `purge`.
+            "mappedFileSizeCommitLog": 128 * MIB,
+            "deleteWhen": ";".join(f"{hour:02}" for hour in range(24)),
+            "cleanResourceInterval": 500,
+            "deleteCommitLogFilesInterval": 0,
+        }
 
     def purge(self) -> None:
         def files() -> int:
             return max(len(list(it.glob("0*"))) for it in self.folder.glob("broker-*/commitlog"))
 
         def retain(hours: int) -> None:
-            for port in self.broker_ports:
+            for port in self.BROKERS:
                 self.mqadmin(f"updateBrokerConfig -b 127.0.0.1:{port} -k fileReservedTime -v {hours}")
 
         if files() > 4:
             retain(0)
             wait_until(f"{self.name} has deleted its log", lambda: files() <= 3)
             retain(72)
-            self.backlogs.clear()
-
-
-class RocketMq(Baton):
-    """The same cluster. Its client is mqbench too, so both leave the same share of the machine to their servers."""
-
-    name = ROCKETMQ
-    is_jvm = True
-    port = 11000
-    own_settings = {
-        # Otherwise it refuses sends that have waited for 200 ms.
-        "waitTimeMillsInSendQueue": 20_000,
-        "deleteCommitLogFilesInterval": 0,
-        # Without these two an idle broker takes a third of a core.
-        "timerFlushIntervalMs": 60_000,
-        "transactionMetricFlushInterval": 300,
-    }
 
     def server(self, kind: str, name: str) -> list[object]:
         packages = ["sun.nio.ch", "jdk.internal.ref", "java.nio", "java.lang"]
@@ -316,15 +257,16 @@ class RocketMq(Baton):
         ]
 
 
-class Kafka(System):
+class Kafka(Jvm):
     """Three brokers, of which the last is also the controller."""
 
     name = KAFKA
-    is_jvm = True
+    programs = (KAFKA,)
 
     def prepare(self, scenario: Scenario) -> None:
         if self.processes:
             return
+        durable = {"log.flush.interval.messages": 1, "min.insync.replicas": len(REPLICAS)}
         for node in reversed(REPLICAS):
             name, listener = f"broker-{node}", f"PLAINTEXT://127.0.0.1:{12000 + node}"
             settings = {
@@ -333,10 +275,9 @@ class Kafka(System):
                 "listeners": f"{listener},CONTROLLER://127.0.0.1:12010" if node == 2 else listener,
                 "controller.listener.names": "CONTROLLER",
                 "controller.quorum.voters": "2@127.0.0.1:12010",
-                "min.insync.replicas": len(REPLICAS),
-                "offsets.topic.num.partitions": 1,
-                "group.initial.rebalance.delay.ms": 0,
                 "log.dirs": self.folder / name,
+                **(durable if self.variant == SYNC else {}),
+                # For `purge`.
                 "log.initial.task.delay.ms": 0,
                 "log.retention.check.interval.ms": 500,
                 "log.segment.delete.delay.ms": 0,
@@ -355,7 +296,7 @@ class Kafka(System):
         raise Failure(f"Kafka's load does not answer `{line}`:\n{(self.folder / 'load.out').read_text()[-3000:]}")
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        return peer_result(self.ask(" ".join(peer_arguments(scenario, seconds)), seconds), scenario)
+        return parse(self.ask(f"{scenario.producers} {scenario.inflight} {seconds}", seconds))
 
     def purge(self) -> None:
         partitions = list(self.folder.glob("broker-*/versus-*"))
@@ -369,13 +310,13 @@ class Nats(System):
     """A stream in files on three servers. It acknowledges when two have a message, and has no stricter setting."""
 
     name = NATS
+    programs = (NATS,)
 
     def prepare(self, scenario: Scenario) -> None:
-        if self.processes:
-            return
+        file = self.configure("server", {"jetstream": "{sync_interval: always}" if self.variant == SYNC else "{}"})
         routes = [f"nats://127.0.0.1:{13010 + it}" for it in REPLICAS]
         for port, route in enumerate(routes, 13000):
-            own = f"-a 127.0.0.1 -p {port} -n {port} -js -sd {port}"
+            own = f"-c {file.name} -a 127.0.0.1 -p {port} -n {port} -js -sd {port}"
             cluster = f"--cluster_name versus --cluster {route} --routes {','.join(routes)}"
             self.spawn(f"server-{port}", installed(NATS) / "nats-server", *own.split(), *cluster.split(), port=port)
         wait_until("NATS has a stream", lambda: self.load("create") == "")
@@ -384,52 +325,37 @@ class Nats(System):
         return output(installed(NATS) / "load", "127.0.0.1:13000", *arguments)
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        return peer_result(self.load(*peer_arguments(scenario, seconds)), scenario)
-
-    def purge(self) -> None:
-        self.load("purge")
-        wait_until("NATS has deleted its log", lambda: disk_use(self.folder.glob("*/jetstream/$G")) < 50 * MIB)
+        inflight, warm_up = 4096 if scenario.rate else scenario.inflight, WARM_UP if scenario.consumer else 0
+        return parse(self.load(scenario.producers, inflight, seconds, scenario.rate or 0, warm_up))
 
 
 class Limit(System):
-    """See limit.rs. Each run has new processes and files."""
+    """See limit.rs."""
 
     name = LIMIT
+    programs = (LIMIT,)
 
     def prepare(self, scenario: Scenario) -> None:
         for port, slaves in [(14002, []), (14001, []), (14000, [14001, 14002])]:
-            self.spawn(str(port), installed(LIMIT) / "limit", "replica", port, f"{port}.log", *slaves, port=port)
+            self.spawn(str(port), installed(LIMIT) / "limit", "replica", self.variant, port, *slaves, port=port)
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        inflight = scenario.inflight * scenario.batch
-        return parse(output(installed(LIMIT) / "limit", "load", 14000, scenario.producers, inflight, seconds))
-
-    def purge(self) -> None:
-        self.stop()
-        self.folder.mkdir()
+        return parse(output(installed(LIMIT) / "limit", "load", 14000, scenario.producers, scenario.inflight, seconds))
 
 
 class Disk(System):
-    """The disk's own rate: one writer appends 1 KiB to an allocated file, and calls fdatasync each time."""
+    """The time of one slowed sync, which is the delay, the timer's lateness and the disk's own time."""
 
     name = DISK
+    programs = (LIMIT, PRELOAD)
 
     def prepare(self, scenario: Scenario) -> None:
-        with open(self.folder / "log", "wb") as log:
-            os.posix_fallocate(log.fileno(), 0, Baton.LOG_FILE)
+        self.slow_disk = SlowDisk(self.folder, scenario.sync_delay_ms)
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
-        latencies, start = [], time.monotonic()
-        with open(self.folder / "log", "r+b", buffering=0) as log:
-            while (since := time.monotonic()) < start + seconds:
-                log.write(b"." * 1024)
-                os.fdatasync(log)
-                latencies.append(time.monotonic() - since)
-        p50, p99 = (sorted(latencies)[len(latencies) * percent // 100] for percent in (50, 99))
-        return Result(acked=len(latencies), errors=0, seconds=since - start, p50_us=p50 * 1e6, p99_us=p99 * 1e6)
-
-    def purge(self) -> None:
-        (self.folder / "log").unlink()
+        command = [*self.slow_disk.prefix, installed(LIMIT) / "limit", "sync", seconds]
+        return self.slow_disk.check(parse(output("env", "-C", self.folder, *command)))
 
 
-SYSTEMS: list[type[System]] = [Baton, RocketMq, Kafka, Nats, Limit, Disk]
+KINDS: list[type[System]] = [Baton, RocketMq, Kafka, Nats, Limit, Disk]
+SYSTEMS = {kind.name: kind for kind in KINDS}

@@ -1,7 +1,6 @@
-"""`make versus`: measures Baton, RocketMQ, Kafka, NATS JetStream and the machine's limit in one run."""
+"""`make versus`: compares Baton with NATS JetStream, Kafka, RocketMQ and the machine's durable limit."""
 
 import argparse
-import json
 import os
 import resource
 import shutil
@@ -10,17 +9,20 @@ import socket
 import subprocess
 import sys
 import tempfile
-from dataclasses import asdict
-from itertools import groupby
 from pathlib import Path
 
-import latency_plot
 import report
-from measure import DISK_LIMIT, Comparison
+from measure import Comparison
 from processes import Failure, output, wait_until
-from programs import RECIPES, installed
-from scenarios import BATON, SCENARIOS, Scenario
-from systems import SYSTEMS, System
+from programs import checksum, installed, version
+from results import Results
+from scenarios import BATON, DISK, ROWS, Case
+from systems import SYSTEMS
+
+# Large bodies take the most: about this much for each second of a run, on three replicas.
+BYTES_A_SECOND = 2.5e9
+# What the replicas reserve before they write.
+RESERVED_BYTES = 7e9
 
 
 def arguments() -> argparse.Namespace:
@@ -40,23 +42,23 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def select(only: str) -> tuple[list[Scenario], list[type[System]]]:
-    """Naming no scenario selects all of them, and so does naming no system. Baton always takes part."""
+def select(only: str) -> list[Case]:
+    """Naming no scenario selects all rows, and naming no system all systems. Both sides of a row are measured."""
     words = set(only.lower().replace(",", " ").split())
-    names = {it.name.lower() for it in SYSTEMS}
-    known = names | {name for it in SCENARIOS for name in (it.name, it.group)}
+    names = {name.lower() for name in SYSTEMS if name != DISK}
+    known = names | {name for row in ROWS for name in (row.scenario.name, row.group)}
     if words - known:
         raise Failure(f"ONLY has {', '.join(sorted(words - known))}: want some of {', '.join(sorted(known))}")
-    scenarios = [it for it in SCENARIOS if words & {it.name, it.group}] or SCENARIOS
-    kinds = [it for it in SYSTEMS if it.name == BATON or it.name.lower() in (words & names or names)]
-    return scenarios, [kind for kind in kinds if any(it.includes(kind.name) for it in scenarios)]
+    rows = [row for row in ROWS if words & {row.scenario.name, row.group}] or ROWS
+    systems = (words & names or names) | {BATON.lower(), DISK}
+    return list(dict.fromkeys(case for row in rows for case in row.cases() if case.setup.system.lower() in systems))
 
 
-def in_namespaces(out: Path) -> int:
+def in_namespaces(out: Path, seconds: float) -> int:
     """Runs this program again where there is only loopback, and where all servers end with it."""
     out.mkdir(parents=True, exist_ok=True)
-    if shutil.disk_usage(out).free < DISK_LIMIT:
-        raise Failure(f"{out} needs {DISK_LIMIT / 1e9:g} GB of free space: choose another folder with OUT=")
+    if shutil.disk_usage(out).free < (needed := RESERVED_BYTES + BYTES_A_SECOND * seconds):
+        raise Failure(f"{out} needs {needed / 1e9:.0f} GB of free space: choose another folder with OUT=")
     unshare = ["unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"]
     if os.geteuid():
         unshare.append("--map-root-user")
@@ -76,56 +78,35 @@ def set_up(program: Path, stores: Path) -> None:
     socket.sethostname("localhost")
     most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    for name in ["mqnamesrv", "mqbroker", "mqadmin", "mqbench"]:
-        (stores / name).symlink_to(program.resolve())
+    # A build during the comparison must not change what is measured.
+    copy = shutil.copy(program, stores / "baton")
+    for name in ["mqnamesrv", "mqbroker", "mqproxy", "mqadmin", "mqbench"]:
+        (stores / name).symlink_to(copy)
 
 
-def save(comparison: Comparison, out: Path) -> str:
-    notes = [*comparison.warm_ups, f"The stores took up to {comparison.highest_disk_use / 1e9:.1f} GB."]
-    text = "\n".join([report.tables(comparison.runs), *(f"- {it}" for it in notes), ""])
-    (out / "versus.md").write_text(text)
-    (out / "versus.json").write_text(json.dumps([asdict(it) for it in comparison.runs], indent=1))
-    for name, (title, figure) in report.PLOTS.items():
-        (out / f"versus-{name}.svg").write_text(report.plot(comparison.runs, title, figure))
-    if plot := latency_plot.plot(comparison.runs):
-        (out / "versus-receipt.svg").write_text(plot)
-    return text
-
-
-def compare(args: argparse.Namespace, scenarios: list[Scenario], kinds: list[type[System]]) -> None:
-    comparison = Comparison(args.rounds, args.seconds, args.warm)
-    # RocketMQ chooses how to flush when it starts.
-    for flush, same_flush in groupby(scenarios, lambda it: it.flush):
-        remaining = list(same_flush)
-        comparison.systems = [kind(args.stores, flush) for kind in kinds]
-        while remaining:
-            group = [it for it in remaining if it.group == remaining[0].group]
-            remaining = remaining[len(group) :]
-            try:
-                comparison.measure(group)
-            finally:
-                # A server that has ended is the better explanation of a failure.
-                for system in comparison.systems:
-                    system.check()
-            text = save(comparison, args.out)
-            for system in comparison.systems.copy():
-                if not any(it.includes(system.name) for it in remaining):
-                    system.stop()
-                    comparison.systems.remove(system)
-    print(f"\n{text}\nThe tables, each run and the plots are in {args.out}.")
+def compare(args: argparse.Namespace, cases: list[Case]) -> None:
+    builds = {name: version(kind.programs[0]) for name, kind in SYSTEMS.items() if kind.programs}
+    builds[BATON] = checksum([args.stores / "baton"])
+    results = Results(args.out)
+    try:
+        Comparison(args.rounds, args.seconds, args.warm, args.stores, results, builds).measure(cases)
+    finally:
+        text = report.tables(results)
+        (args.out / "versus.md").write_text(text)
+    print(f"\n{text}\nThe tables and each run are in {args.out}.")
 
 
 def main() -> None:
     for number in [signal.SIGINT, signal.SIGTERM, signal.SIGHUP]:
         signal.signal(number, lambda received, _: sys.exit(128 + received))
     args = arguments()
-    scenarios, kinds = select(args.only)
+    cases = select(args.only)
     if not args.stores:
-        for name in (it.name for it in kinds if it.name in RECIPES):
+        for name in sorted({name for case in cases for name in SYSTEMS[case.setup.system].programs}):
             installed(name)
-        sys.exit(in_namespaces(args.out))
+        sys.exit(in_namespaces(args.out, args.seconds))
     set_up(args.program, args.stores)
-    compare(args, scenarios, kinds)
+    compare(args, cases)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-// Load for NATS JetStream: `load URL create`, `load URL purge` or `load URL PRODUCERS INFLIGHT SECONDS RATE WARM_UP`.
+// Load for NATS JetStream: `load URL create` or `load URL PRODUCERS INFLIGHT SECONDS RATE WARM_UP`.
 // A rate of 0 is none. With a warm-up there is a consumer, and the figures are those of its receipts.
 package main
 
@@ -51,10 +51,6 @@ func main() {
 		return
 	}
 	stream := must(js.Stream(ctx, name))
-	if os.Args[2] == "purge" {
-		must(0, stream.Purge(ctx))
-		return
-	}
 	// Each server is named after its port. Any other than the leader would add a hop.
 	leader := "127.0.0.1:" + stream.CachedInfo().Cluster.Leader
 	producers := make([]jetstream.JetStream, must(strconv.Atoi(os.Args[2])))
