@@ -80,7 +80,7 @@ async fn the_format_of_an_update() {
         {"offset":{"key":"T@G","queue":0,"offset":5}},
         {"reset":{"key":"T@G","queue":0,"pending":true}},
         {"lock":{"queue":{"group":"G","topic":"T","queueId":0},"holder":"client"}}]}}
-    "#]].assert_eq(&master.read(JOURNAL).expect("a journal").replace("}},{", "}},\n{"));
+    "#]].assert_eq(&master.read(JOURNAL).expect("a journal").trim_end_matches('\0').replace("}},{", "}},\n{"));
 }
 
 #[tokio::test]
@@ -138,7 +138,10 @@ async fn a_replay_ends_at_a_torn_line_at_damage_and_at_a_gap() {
     let lines: Vec<&str> = whole.split_inclusive('\n').collect();
     let torn = [lines[0], &lines[1][..30]].concat();
     let damaged = whole.replace(r#""offset":2"#, r#""offset":7"#);
-    for (journal, is_reported) in [(torn, false), (damaged, true), ([lines[0], lines[2]].concat(), false)] {
+    // A power failure may leave a later sector of the zeroes overwritten, and an earlier one not.
+    let with_hole = [lines[0], &"\0".repeat(lines[1].len()), lines[2], lines[3]].concat();
+    let with_gap = [lines[0], lines[2]].concat();
+    for (journal, is_reported) in [(torn, false), (damaged, true), (with_hole, false), (with_gap, false)] {
         master.write(JOURNAL, &journal);
         master = master.restarted();
         assert_eq!((master.committed(), master.catalog.is_from_backup()), (Some(1), is_reported), "{journal}");
