@@ -44,7 +44,7 @@ use std::time::Duration;
 use store::Store;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{error, warn};
+use tracing::warn;
 
 /// How long a shutdown waits for writes under way to be acknowledged.
 const DRAIN: Duration = Duration::from_millis(500);
@@ -690,12 +690,7 @@ fn spawn(
     let listening = listen(listener, socket, runtime.handle().clone(), stop_listening.clone()).map_err(no_thread)?;
     let stop_listening = stop_listening.drop_guard();
     let work = move || {
-        runtime.block_on(async move {
-            if server.shared.config.sync_flush && server.shared.config.waits_for_slaves() {
-                tokio::spawn(flush(server.shared.clone()));
-            }
-            server.run(replica, inbox, end).await;
-        });
+        runtime.block_on(server.run(replica, inbox, end));
         drop(stop_listening);
         let _port_is_free = listening.join();
         // As in `controllers::thread`.
@@ -725,27 +720,4 @@ fn listen(
 
 fn no_thread(error: std::io::Error) -> HaError {
     HaError::Bind(BindError { address: "HA listener".to_owned(), why: error.to_string() })
-}
-
-/// Flushes the log whenever it has grown, once for many appends. With SYNC_FLUSH only what is on disk counts (S11).
-async fn flush(shared: Arc<Shared>) {
-    let mut max = shared.store.watch_max();
-    // A failed store answers each try with the same error until a restart.
-    let mut logged = String::new();
-    loop {
-        let end = *max.borrow_and_update();
-        if let Err(e) = shared.store.wait_flushed(end).await {
-            if end > shared.store.max_offset() && max.has_changed().unwrap_or(false) {
-                continue; // the log was cut meanwhile
-            }
-            let cause = e.to_string();
-            if cause != logged {
-                error!(%e, "cannot flush the commit log");
-                logged = cause;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        } else if max.changed().await.is_err() {
-            return;
-        }
-    }
 }

@@ -56,8 +56,8 @@ impl Server {
         mut inbox: mpsc::Receiver<ReplicaEvent>,
         stop: CancellationToken,
     ) {
-        let (mut max, mut flushed) = (self.shared.store.watch_max(), self.shared.store.watch_flushed());
-        let sync_flush = self.shared.config.sync_flush;
+        let store = &self.shared.store;
+        let mut own_end = if self.shared.config.sync_flush { store.watch_flushed() } else { store.watch_max() };
         let waits_for_slaves = self.shared.config.waits_for_slaves();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -66,13 +66,10 @@ impl Server {
         loop {
             // A master that waits for no slave acknowledges at once. A look at its log in each tick is enough.
             let core = replica.mastership().map(|it| it.1).filter(|_| waits_for_slaves);
-            let (leads, confirms_alone) = (core.is_some(), core.is_some_and(Master::confirms_alone));
+            let awaits_own_copy = core.is_some_and(Master::awaits_own_copy);
             tokio::select! {
                 count = inbox.recv_many(&mut batch, EVENT_BATCH) => if count == 0 { break },
-                // If a slave has to acknowledge first, there is nothing to confirm yet. This thread first sends it the
-                // new bytes.
-                _ = max.changed(), if !sync_flush && confirms_alone => {}
-                _ = flushed.changed(), if sync_flush && leads => {}
+                _ = own_end.changed(), if awaits_own_copy => {}
                 _ = tick.tick() => {
                     // Only after a look whether the machine stood still: a tick may confirm messages.
                     batch.push(ReplicaEvent::Tick);
@@ -87,6 +84,7 @@ impl Server {
             for event in batch.drain(..) {
                 replica.on_event(&mut self, event).await;
             }
+            own_end.mark_unchanged();
             replica.advance(&mut self).await;
         }
         replica.end(&mut self).await;

@@ -12,6 +12,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::time::Duration;
 use store::PutError;
+use tokio::time::Instant;
 
 /// Pause after `slaveTimeout` before the slaves are waited for again.
 const CONFIRMATION_RETRY: Duration = Duration::from_millis(100);
@@ -101,7 +102,7 @@ impl Broker {
         if self.config.has_controllers() || matches!(ack, Ack::Timeout | Ack::Deposed) {
             return ack;
         }
-        match self.flushed(put.end).await {
+        match self.flushed(put.end, Instant::now()).await {
             Flushed::Yes => ack,
             Flushed::Timeout => Ack::Timeout,
             Flushed::Failed(why) => {
@@ -111,14 +112,15 @@ impl Broker {
         }
     }
 
-    /// S11: waits until this disk has the log up to `end`, if `flushDiskType` asks for it.
-    pub async fn flushed(&self, end: Offset) -> Flushed {
-        if self.config.flush_disk_type == FlushDiskType::AsyncFlush {
+    /// S11: waits until this disk has the log up to `end`, if `flushDiskType` asks for it. `syncFlushTimeout` counts
+    /// from `began`.
+    pub async fn flushed(&self, end: Offset, began: Instant) -> Flushed {
+        if self.config.flush_disk_type == FlushDiskType::AsyncFlush || self.store.flushed_offset() >= end {
             return Flushed::Yes;
         }
-        let limit = Duration::from_millis(self.config.sync_flush_timeout);
+        let deadline = began + Duration::from_millis(self.config.sync_flush_timeout);
         // The box keeps the future of every other send small.
-        match Box::pin(tokio::time::timeout(limit, self.store.wait_flushed(end))).await {
+        match Box::pin(tokio::time::timeout_at(deadline, self.store.wait_flushed(end))).await {
             Ok(Ok(())) => Flushed::Yes,
             Ok(Err(error)) => Flushed::Failed(error.to_string()),
             Err(_) => Flushed::Timeout,

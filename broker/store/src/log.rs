@@ -13,6 +13,7 @@ pub(crate) mod filler;
 pub(crate) mod flush;
 mod kept_tail;
 pub(crate) mod mapped_file;
+mod prefill;
 mod readable;
 mod retention;
 pub(crate) mod scan;
@@ -26,6 +27,7 @@ use crate::sync::{ArcSwap, AtomicI64, Mutex};
 use crate::{LogSlice, StoreError};
 use allocator::Allocator;
 use mapped_file::{MappedFile, numbered_files};
+use prefill::Prefill;
 use proto::Offset;
 use proto::message::{BLANK_SIZE, encode_blank};
 use std::fs::File;
@@ -56,6 +58,7 @@ pub(crate) struct CommitLog {
     /// Ascending, without gaps.
     files: ArcSwap<Vec<Arc<MappedFile>>>,
     pub allocator: Allocator,
+    pub prefill: Prefill,
     max: AtomicI64,
     /// Where the log begins, if that is inside its first file or if it has no file. Otherwise the value has no meaning.
     log_start: AtomicI64,
@@ -99,6 +102,7 @@ impl CommitLog {
         let files = load_files(&dir, file_size, made_with, &disk)?;
         Ok(CommitLog {
             allocator: Allocator::new(dir.clone(), file_size, disk.clone()),
+            prefill: Prefill::default(),
             dir,
             file_size,
             disk,
@@ -155,7 +159,7 @@ impl CommitLog {
 
     /// Wakes the tasks that wait for a new end of the log. They get the present end, so calls may come in any order.
     pub fn notify_max(&self) {
-        self.max_watch.send_modify(|it| *it = self.max());
+        self.max_watch.send_if_modified(|told| std::mem::replace(told, self.max()) != *told);
     }
 
     /// The file that holds `offset`.
@@ -287,7 +291,8 @@ impl CommitLog {
         if let Some(file) = self.files.load().iter().find(|file| file.end() > from && file.start < to) {
             let begin = from.max(file.start);
             to = to.min(file.end()).min(begin + FLUSH_STEP);
-            file.sync(file.position(begin)..file.position(to))?;
+            let with_zeroes = self.prefill.extend_flush(file, begin, to);
+            file.sync(file.position(begin)..file.position(with_zeroes))?;
         }
         self.flushed_watch.send_replace(to);
         Ok(to)
@@ -310,6 +315,7 @@ impl CommitLog {
         // Open the folder first, because the process may have no free file descriptor.
         let opened = opened.and_then(|()| File::open(&self.dir).at(&self.dir, "open"));
         let dir = opened.map_err(CutError::NotBegun)?;
+        self.prefill.forget();
         let mut files = self.files.load().as_ref().clone();
         let mut failed: fn(StoreError) -> CutError = CutError::NotBegun;
         // From the end, so that a crash in between leaves no gap.

@@ -43,6 +43,8 @@ pub struct Store {
     pub(crate) config: StoreConfig,
     pub(crate) disk: Disk,
     pub(crate) log: CommitLog,
+    /// False if the log is on a file system such as btrfs, which gains nothing from zeroes ahead.
+    pub(crate) overwrites_blocks: bool,
     pub(crate) queues: QueueTable,
     /// `None` if `messageIndexEnable` is false.
     pub(crate) index: Option<Index>,
@@ -107,6 +109,8 @@ pub(crate) struct Health {
     pub dispatch_fails: AtomicBool,
     /// See [`Store::set_far_behind`].
     pub is_far_behind: AtomicBool,
+    /// Whether the last flush has taken long.
+    pub flushes_slowly: AtomicBool,
     /// When [`Store::count_tail`] last took a step, in monotonic milliseconds.
     pub counted_ms: AtomicU64,
 }
@@ -138,6 +142,8 @@ pub(crate) struct Wakes {
     pub index: Wake,
     /// Whether the log has grown since the last [`Store::announce`].
     pub is_unannounced: AtomicBool,
+    /// Whether the flush thread is in a synchronous flush, after which it looks at the log's end.
+    pub is_flushing: AtomicBool,
     /// Whether a consumer has read a queue since the dispatch thread last looked.
     pub is_read: AtomicBool,
     /// Whether the dispatch thread of a master makes a pause.
@@ -162,7 +168,7 @@ impl Store {
         let lock = LockFile::acquire(&root, "storePathRootDir")?;
         let (log_lock, found) = log_folder::open(&config)?;
         let mut known = found.decide(&config).map_err(StoreError::Unusable)?;
-        crate::disk::file_system::warn_if_copy_on_write(&config.commit_log);
+        let overwrites_blocks = crate::disk::file_system::check_overwrites(&config.commit_log);
         note_start(&config, &disk, &known)?;
         let made_with = found.of_log.as_ref().map(|it| it.mapped_file_size_commit_log);
         let trust = if known.unclean && known.host_restarted { Trust::Checkpoint } else { Trust::All };
@@ -171,6 +177,7 @@ impl Store {
         let at_stop = at_stop.filter(|_| !known.unclean);
         let store = Store {
             index,
+            overwrites_blocks,
             recent: Recent::new(),
             log: CommitLog::load(config.commit_log.clone(), config.commit_log_file_size, made_with, disk.clone())?,
             queues: QueueTable::load(root.join("consumequeue"), config.consume_queue_file_size, disk.clone(), at_stop)?,

@@ -301,6 +301,7 @@ impl MasterLink {
                 read = stream::read_arrived(&mut connection.stream, &mut buf) => {
                     anyhow::ensure!(read? > 0, "closed by the master");
                     let taken = slave.on_bytes(&mut connection, &mut buf);
+                    self.shared.store.flush_replicated();
                     connection.deliver(taken).await?;
                     if std::mem::take(&mut connection.wants_oldest) && asked_log.is_terminated() {
                         asked_log.set(self.ask_log().fuse());
@@ -321,6 +322,7 @@ impl MasterLink {
                     connection.deliver(looked).await?;
                 }
             }
+            flushed.mark_unchanged();
             let reported = slave.report(&mut connection);
             connection.deliver(reported).await?;
             if slave.has_compared() {

@@ -297,10 +297,11 @@ impl Master {
         others.map(|id| (id, self.slaves.get(&id).map(|slave| slave.kind)))
     }
 
-    /// Whether an append alone can move the confirm offset. Otherwise a slave has to acknowledge it first.
-    pub fn confirms_alone(&self) -> bool {
+    /// Whether [`Input::Appended`] alone can move the confirm offset. Otherwise a slave has to acknowledge first.
+    pub fn awaits_own_copy(&self) -> bool {
         let needs_no_copy = matches!(self.config.acknowledgement, Acknowledgement::InSyncReplicas(0 | 1));
-        needs_no_copy || self.others().next().is_none()
+        let has_slave_ahead = self.slaves.values().any(|slave| slave.highest_ack > Some(self.own_end));
+        needs_no_copy || has_slave_ahead || self.others().next().is_none()
     }
 
     /// [`Master::others`] and [`Master::size`] change only together with this version.

@@ -35,12 +35,15 @@ impl FileSystem {
     }
 }
 
-/// Warns if the blocks of a mapped file in this folder do not protect it from a full disk.
-pub(crate) fn warn_if_copy_on_write(folder: &Path) {
-    if let Some(file_system) = rustix::fs::statfs(folder).ok().and_then(|it| copy_on_write(it.f_type as u32)) {
+/// Whether a write in this folder uses the blocks that its file has. Warns otherwise, because these blocks then do not
+/// protect a mapped file from a full disk.
+pub(crate) fn check_overwrites(folder: &Path) -> bool {
+    let copying = rustix::fs::statfs(folder).ok().and_then(|it| copy_on_write(it.f_type as u32));
+    if let Some(file_system) = copying {
         let effect = "if another program fills this disk, the broker ends; on ext4 and XFS it only refuses sends";
         tracing::warn!(folder = %folder.display(), file_system, effect, "each write here needs new blocks");
     }
+    copying.is_none()
 }
 
 /// The name of a file system that never overwrites a block, by its number in `statfs`.

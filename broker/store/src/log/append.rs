@@ -1,7 +1,7 @@
 //! Appends to the log: a producer's messages on the master, a master's bytes on a slave.
 //!
-//! Records are encoded before the append lock is taken. Under the lock they get their positions and are copied into the
-//! map. The gate is checked under the same lock. So once it is closed, no append is under way (S2).
+//! Records are encoded before the append lock is taken. Under the lock they get their positions and are written to the
+//! file. The gate is checked under the same lock. So once it is closed, no append is under way (S2).
 
 use crate::disk::{At, lacks_descriptor};
 use crate::log::mapped_file::{MappedFile, WriteBy};
@@ -134,7 +134,11 @@ impl Store {
     pub fn announce(&self) {
         let is_due = &self.wakes.is_unannounced;
         if is_due.load(Ordering::Acquire) && is_due.swap(false, Ordering::AcqRel) {
-            self.log.notify_max();
+            // The flush thread tells replication before its next flush. So all replicas flush the same group.
+            if !self.wakes.is_flushing.load(Ordering::Acquire) {
+                self.log.notify_max();
+            }
+            self.wake_flush();
             self.on_grown();
         }
     }
@@ -211,7 +215,8 @@ impl Store {
     }
 
     /// Appends raw bytes from the master at `offset`, which must be the log's end. Records may be split anywhere.
-    /// Returns the new end.
+    /// Returns the new end. The flush thread finds them within its interval, unless [`Store::flush_replicated`]
+    /// follows.
     pub fn append_replicated(&self, offset: Offset, bytes: &[u8]) -> Result<Offset, StoreError> {
         let mut writer = self.writer.lock();
         if matches!(writer.gate, AppendGate::Open(_)) {
@@ -241,9 +246,16 @@ impl Store {
     }
 
     fn write(&self, file: &std::sync::Arc<MappedFile>, at: usize, bytes: &[u8]) {
-        // A page fault of the map has the kernel zero the pages ahead, which a large packet overwrites at once. And it
-        // marks up to megabytes as changed, which each synchronous flush would write again.
-        if bytes.len() >= LARGE_WRITE || self.is_far_behind() || self.config.flush == crate::FlushDiskType::SyncFlush {
+        // A page fault of the map marks up to megabytes as changed, which each synchronous flush would write again.
+        if self.config.flush == crate::FlushDiskType::SyncFlush {
+            file.write_by(WriteBy::SystemCall, at, bytes);
+            if self.overwrites_blocks {
+                self.log.prefill.after_append(file, at + bytes.len());
+            }
+            return;
+        }
+        // It also has the kernel zero the pages ahead, which a large packet overwrites at once.
+        if bytes.len() >= LARGE_WRITE || self.is_far_behind() {
             return file.write_by(WriteBy::SystemCall, at, bytes);
         }
         if bytes.len() < MEDIUM_WRITE {
@@ -268,11 +280,8 @@ impl Store {
         }
     }
 
-    /// Wakes the threads that process new bytes of the log.
+    /// Wakes dispatch if new bytes of the log need no confirmation.
     fn on_grown(&self) {
-        if self.config.flush == crate::FlushDiskType::SyncFlush || self.has_backlog_to_flush() {
-            self.wakes.flush.wake();
-        }
         // With replication only confirmed messages are dispatched, so the confirm offset wakes the dispatcher.
         if !self.config.replicated && !self.confirms_by_flush() {
             self.wakes.dispatch.wake();

@@ -27,6 +27,10 @@ const ASYNC_FLUSH_INTERVAL: Duration = Duration::from_millis(450);
 const SETTLING: Duration = Duration::from_millis(50);
 /// See [`Store::has_backlog_to_flush`].
 const BACKLOG_BYTES: Offset = 16 << 20;
+/// A slave's replication thread makes a flush of up to so many bytes itself. The socket has room for as many more.
+const SMALL_FLUSH: Offset = 256 << 10;
+/// It does not after a flush that has taken so long, because it also carries out changes of role.
+const SLOW_FLUSH: Duration = Duration::from_millis(10);
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// While the log grows by so many bytes between two checkpoints, the next one follows at once. A start after a crash
 /// verifies and writes again all that is behind the last one.
@@ -68,6 +72,8 @@ impl Store {
         let mut last = Instant::now();
         while !self.is_stopped() {
             let (flushed, max) = (self.log.flushed(), self.log.max());
+            // See `announce`.
+            self.log.notify_max();
             let is_awaited = match self.config.flush {
                 FlushDiskType::SyncFlush => true,
                 FlushDiskType::AsyncFlush => self.positions.flush_wanted.load(Ordering::Acquire) > flushed,
@@ -77,7 +83,9 @@ impl Store {
                 last = Instant::now();
                 std::thread::park_timeout(ASYNC_FLUSH_INTERVAL);
             } else if is_awaited || self.has_backlog_to_flush() {
-                self.flush();
+                self.wakes.is_flushing.store(self.config.flush == FlushDiskType::SyncFlush, Ordering::Release);
+                self.flush_to(max);
+                self.wakes.is_flushing.store(false, Ordering::Release);
                 last = Instant::now();
             } else if last.elapsed() >= ASYNC_FLUSH_INTERVAL {
                 std::thread::park_timeout(SETTLING);
@@ -87,6 +95,26 @@ impl Store {
                 std::thread::park_timeout(ASYNC_FLUSH_INTERVAL.saturating_sub(last.elapsed()));
             }
         }
+    }
+
+    /// Wakes the flush thread if new bytes must not wait for its interval.
+    pub(crate) fn wake_flush(&self) {
+        if self.config.flush == FlushDiskType::SyncFlush || self.has_backlog_to_flush() {
+            self.wakes.flush.wake();
+        }
+    }
+
+    /// Has the bytes of [`Store::append_replicated`] flushed, as far as `flushDiskType` asks for it.
+    ///
+    /// A quick synchronous flush runs on the calling thread, which can then acknowledge without being woken. The
+    /// socket receives meanwhile. A long one goes to the flush thread, and the caller goes on appending.
+    pub fn flush_replicated(&self) {
+        let unflushed = self.log.max() - self.log.flushed();
+        if unflushed == 0 || self.has_failed() {
+            return;
+        }
+        let is_quick = unflushed <= SMALL_FLUSH && !self.health.flushes_slowly.load(Ordering::Relaxed);
+        if self.config.flush == FlushDiskType::SyncFlush && is_quick { self.flush() } else { self.wake_flush() }
     }
 
     /// Whether a replica that is far behind should flush now. If it waited for the interval, its disk would be idle
@@ -102,11 +130,15 @@ impl Store {
     }
 
     fn flush_to(&self, end: Offset) {
+        let (began, has_work) = (Instant::now(), self.log.flushed() < end);
         if let Err(error) = self.log.flush_to(end) {
             self.fail(format!(
                 "{}: flush failed: {error}; restart the broker once the disk works",
                 self.log.dir.display()
             ));
+        }
+        if has_work {
+            self.health.flushes_slowly.store(began.elapsed() >= SLOW_FLUSH, Ordering::Relaxed);
         }
         if self.confirms_by_flush() {
             self.wakes.dispatch.wake();

@@ -185,12 +185,28 @@ fn leader(acknowledgement: Acknowledgement, min: usize, set: &[BrokerId], end: O
 #[test]
 fn a_master_confirms_alone_only_if_a_message_needs_no_copy() {
     use Acknowledgement::{AllInSyncStateSet, InSyncReplicas};
-    let alone = |acknowledgement, set: &[BrokerId]| leader(acknowledgement, 1, set, 0, 0).confirms_alone();
+    let alone = |acknowledgement, set: &[BrokerId]| leader(acknowledgement, 1, set, 0, 0).awaits_own_copy();
     assert!(alone(AllInSyncStateSet, &[BrokerId(1)]) && alone(InSyncReplicas(1), &[BrokerId(1), BrokerId(2)]));
     assert!(
         !alone(AllInSyncStateSet, &[BrokerId(1), BrokerId(2)])
             && !alone(InSyncReplicas(2), &[BrokerId(1), BrokerId(2)])
     );
+}
+
+#[test]
+fn a_master_awaits_its_own_copy_while_a_slave_is_ahead_of_it() {
+    let mut master = leader(Acknowledgement::AllInSyncStateSet, 1, &[BrokerId(1), BrokerId(2)], 0, 0);
+    let inputs = [
+        Input::LinkUp { link: 1, slave: BrokerId(2), kind: SlaveKind::Java },
+        Input::Ack { link: 1, offset: 100, max_offset: 100 },
+        Input::Appended(60),
+        Input::Appended(100),
+    ];
+    let awaits_after = |input| {
+        master.step(0, input, &mut Vec::new());
+        master.awaits_own_copy()
+    };
+    assert_eq!(inputs.map(awaits_after), [false, true, true, false]);
 }
 
 #[derive(Clone, Debug)]

@@ -5,8 +5,8 @@ use crate::broker::Broker;
 use crate::error::OperationError;
 use ha::{Ack, Refusal, WritePermit};
 use proto::Offset;
-use std::pin::pin;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// What is known of a message when its producer has waited long enough.
 #[derive(Clone, Copy)]
@@ -54,13 +54,9 @@ impl Confirmation {
         async move {
             let broker = announcement.0.clone();
             drop(announcement);
-            let (mut flushed, mut acknowledged) = (pin!(broker.flushed(end)), pin!(acknowledged));
-            let (early, ack) = tokio::select! {
-                biased;
-                ack = &mut acknowledged => (None, ack),
-                early = &mut flushed => (Some(early), acknowledged.await),
-            };
-            let copied = match ack {
+            // With controllers the acknowledgement includes this disk. To wait for both would wake the task twice.
+            let began = Instant::now();
+            let copied = match acknowledged.await {
                 Ack::Acknowledged => Durability::Confirmed,
                 // Java's client returns a timeout to its caller like a success, and throws only at a refusal.
                 Ack::Timeout => match broker.replication.admit() {
@@ -71,7 +67,7 @@ impl Confirmation {
                 // The flush does not matter then, because what this disk has may still be cut.
                 Ack::Deposed => return Ok(Durability::Deposed),
             };
-            match (copied, if let Some(early) = early { early } else { flushed.await }) {
+            match (copied, broker.flushed(end, began).await) {
                 (_, Flushed::Failed(why)) => Err(OperationError::Failed(format!("flush failed: {why}"))),
                 (Durability::Confirmed, Flushed::Timeout) => Ok(Durability::FlushTimeout),
                 (copied, _) => Ok(copied),
