@@ -1,13 +1,13 @@
-//! `baton-bench features`: times each feature through each interface, beside a plain send. Each column of the table has
-//! a new cluster of three replicas, so the disk holds only one column's messages.
+//! `baton-bench features`: times each feature through each interface, beside a plain send. Each cell of the table has a
+//! new cluster of three replicas, because on a shared one the later cells are slower.
 
 mod cell;
-mod column;
 mod feature;
 mod grpc;
 mod message;
 mod page_cache;
 mod remoting;
+mod servers;
 mod tally;
 
 use crate::table::Figures;
@@ -16,9 +16,9 @@ use admin::mqbench::demo;
 use anyhow::Context;
 use cell::Load;
 use clap::{ValueEnum, value_parser};
-use column::{Column, Interface};
 use feature::Feature;
 use serde::Serialize;
+use servers::{Interface, Servers};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ pub struct FeaturesArgs {
     /// How long each cell sends
     #[arg(long, default_value = "1", value_parser = seconds)]
     pub seconds: Duration,
-    /// A cell sends no more bodies than this. The disk needs up to 60 times as much
+    /// A cell sends no more bodies than this. The disk needs six times as much, and room for reserved log files
     #[arg(long, default_value_t = 256, value_name = "N", value_parser = value_parser!(u32).range(2..))]
     pub most_mib: u32,
     /// Add this line to each broker's file; may be repeated
@@ -93,17 +93,16 @@ async fn measure_column(
     tables: &mut Tables,
 ) -> anyhow::Result<()> {
     let label: &str = format!("{}, {kib} KiB", name(&interface)).leak();
-    let column = Column::start(demo::programs(&args.programs)?, &args.broker_key, interface).await?;
-    let most_messages = u64::from(args.most_mib) * 1024 / u64::from(kib);
+    let (programs, most_messages) = (demo::programs(&args.programs)?, u64::from(args.most_mib) * 1024 / u64::from(kib));
     let load = Load { body_bytes: usize::from(kib) * 1024, time: args.seconds, most_messages };
-    // Otherwise the plain send alone would pay for new connections and cold caches.
-    cell::measure(&column, Feature::Send, load).await.with_context(|| format!("{label}: the warm-up"))?;
-
+    let warm_up = Load { time: load.time / 10, most_messages: most_messages.div_ceil(10), ..load };
     let is_wanted = |it: &Feature| *it == Feature::Send || args.only.is_empty() || args.only.contains(it);
     let mut plain_rate = f64::NAN;
     for feature in Feature::value_variants().iter().copied().filter(|it| is_wanted(it) && it.exists_in(interface)) {
         let name = name(&feature);
-        let (rate, micros) = match cell::measure(&column, feature, load).await {
+        let servers = Servers::start(programs.clone(), &args.broker_key, interface).await?;
+        cell::measure(&servers, Feature::Send, warm_up).await.with_context(|| format!("{label}: the warm-up"))?;
+        let (rate, micros) = match cell::measure(&servers, feature, load).await {
             Ok(measured) => (measured.rate(), measured.brokers_micros_each()),
             Err(error) => {
                 eprintln!("{label}: {name} has failed: {error:#}");

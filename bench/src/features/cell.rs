@@ -1,10 +1,10 @@
 //! Measures one feature on a topic of its own. Begin with [`measure`].
 
-use super::column::{Column, Link};
 use super::feature::{DELAY, Feature, key};
 use super::message::{self, Delivery, Message, RECEIVED_AT_ONCE};
 use super::page_cache;
 use super::remoting::Remoting;
+use super::servers::{Link, Servers};
 use super::tally::Tally;
 use crate::measuring::{TIMEOUT, until};
 use crate::rate::{Work, repeat_within};
@@ -50,36 +50,36 @@ impl Measured {
     }
 }
 
-pub async fn measure(column: &Column, feature: Feature, load: Load) -> anyhow::Result<Measured> {
-    let cell = &Cell::create(column, feature, load).await?;
+pub async fn measure(servers: &Servers, feature: Feature, load: Load) -> anyhow::Result<Measured> {
+    let cell = &Cell::create(servers, feature, load).await?;
     let (topic, queues) = (&cell.topic, feature.queues() as u64);
     let send_all = || cell.repeat(Step::Send, load.most_messages / feature.messages_per_send());
     let fill = async || {
         let sent = send_all().await?;
-        until_stored(column, topic, queues + sent).await.map(|()| sent)
+        until_stored(servers, topic, queues + sent).await.map(|()| sent)
     };
     match feature {
-        Feature::Send | Feature::Batch | Feature::ManyQueues | Feature::Transaction => timed(column, fill()).await,
-        Feature::Delay | Feature::Timer => timed_without_delay(column, send_all(), topic, queues).await,
-        Feature::Order => timed(column, async { cell.consume(fill().await?).await }).await,
+        Feature::Send | Feature::Batch | Feature::ManyQueues | Feature::Transaction => timed(servers, fill()).await,
+        Feature::Delay | Feature::Timer => timed_without_delay(servers, send_all(), topic, queues).await,
+        Feature::Order => timed(servers, async { cell.consume(fill().await?).await }).await,
         Feature::Backlog | Feature::Retry | Feature::Tag | Feature::Sql => {
-            timed(column, cell.consume(fill().await?)).await
+            timed(servers, cell.consume(fill().await?)).await
         }
         Feature::SendBack => {
-            timed_without_delay(column, cell.repeat(Step::SendBack, fill().await?), &retry_topic(topic), 0).await
+            timed_without_delay(servers, cell.repeat(Step::SendBack, fill().await?), &retry_topic(topic), 0).await
         }
         Feature::Query => {
             let (sent, remoting) = (fill().await?, cell.remoting()?);
             // The index follows the log, so it is complete once it has a message that was sent after all others.
             cell.send(0, sent).await?;
             until("the index is complete", async || remoting.query(topic, &key(sent)).await.is_ok()).await?;
-            timed(column, cell.repeat(Step::Query { sent }, u64::MAX)).await
+            timed(servers, cell.repeat(Step::Query { sent }, u64::MAX)).await
         }
         Feature::ColdBacklog => {
-            let (sent, master) = (fill().await?, column.master_pid()?);
+            let (sent, master) = (fill().await?, servers.master_pid()?);
             page_cache::evict(master)?;
             let before = page_cache::read_from_disk(master)?;
-            let measured = timed(column, cell.consume(sent)).await?;
+            let measured = timed(servers, cell.consume(sent)).await?;
             let (read, bodies) = (page_cache::read_from_disk(master)? - before, sent * load.body_bytes as u64);
             ensure!(read >= bodies / 10 * 9, "only {read} of {bodies} bytes came from a disk");
             Ok(measured)
@@ -88,17 +88,17 @@ pub async fn measure(column: &Column, feature: Feature, load: Load) -> anyhow::R
 }
 
 /// `work` returns the number of its operations.
-async fn timed(column: &Column, work: impl Future<Output = anyhow::Result<u64>>) -> anyhow::Result<Measured> {
-    let (computed_before, began) = (column.brokers_time()?, Instant::now());
+async fn timed(servers: &Servers, work: impl Future<Output = anyhow::Result<u64>>) -> anyhow::Result<Measured> {
+    let (computed_before, began) = (servers.brokers_time()?, Instant::now());
     let operations = work.await?;
     ensure!(operations > 0, "no operation was completed");
-    Ok(Measured { operations, took: began.elapsed(), brokers_time: column.brokers_time()? - computed_before })
+    Ok(Measured { operations, took: began.elapsed(), brokers_time: servers.brokers_time()? - computed_before })
 }
 
 /// For work whose messages come to `topic` after [`DELAY`]. They are due in the pace of their sends, so the time is
 /// that of the slower stage. The processor time is that of both.
 async fn timed_without_delay(
-    column: &Column,
+    servers: &Servers,
     work: impl Future<Output = anyhow::Result<u64>>,
     topic: &str,
     stored_before: u64,
@@ -107,14 +107,14 @@ async fn timed_without_delay(
         let count = work.await?;
         // Asking before the last one is due would only cost the broker time.
         tokio::time::sleep(DELAY).await;
-        until_stored(column, topic, stored_before + count).await.map(|()| count)
+        until_stored(servers, topic, stored_before + count).await.map(|()| count)
     };
-    timed(column, delivered).await.map(|it| Measured { took: it.took - DELAY, ..it })
+    timed(servers, delivered).await.map(|it| Measured { took: it.took - DELAY, ..it })
 }
 
-async fn until_stored(column: &Column, topic: &str, count: u64) -> anyhow::Result<()> {
-    let waited = until("all are stored", async || column.stored(topic).await.is_ok_and(|it| it >= count)).await;
-    let stored = column.stored(topic).await?;
+async fn until_stored(servers: &Servers, topic: &str, count: u64) -> anyhow::Result<()> {
+    let waited = until("all are stored", async || servers.stored(topic).await.is_ok_and(|it| it >= count)).await;
+    let stored = servers.stored(topic).await?;
     ensure!(stored == count, "{topic} has {stored} messages instead of {count}");
     waited
 }
@@ -153,8 +153,8 @@ impl Work for (Arc<Cell>, Step) {
 
 impl Cell {
     /// Each queue gets a first message, which creates its file. The group begins behind that.
-    async fn create(column: &Column, feature: Feature, load: Load) -> anyhow::Result<Arc<Cell>> {
-        let (Column { admin, master, .. }, id) = (column, rand::random());
+    async fn create(servers: &Servers, feature: Feature, load: Load) -> anyhow::Result<Arc<Cell>> {
+        let (Servers { admin, master, .. }, id) = (servers, rand::random());
         let topic = format!("{feature:?}-{id:08X}");
         admin.succeed(master, create_topics([topic.clone()].into_iter(), feature.queues())).await?;
         let (group_name, consume_message_orderly) = (topic.clone(), feature == Feature::Order);
@@ -166,10 +166,10 @@ impl Cell {
             admin.commit_offset(master, &topic, &queue, 1).await
         };
         try_join_all((0..feature.queues()).map(open)).await?;
-        until_stored(column, &topic, feature.queues() as u64).await?;
+        until_stored(servers, &topic, feature.queues() as u64).await?;
         until("the topic has a route", async || admin.topic_route(&topic).await.is_ok()).await?;
         let body = std::iter::repeat_with(rand::random::<u8>).take(load.body_bytes).collect();
-        let (link, time) = (column.link.clone(), load.time);
+        let (link, time) = (servers.link.clone(), load.time);
         Ok(Arc::new(Cell { link, feature, id, topic, body, time, positions: Mutex::default() }))
     }
 

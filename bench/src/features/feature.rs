@@ -1,7 +1,7 @@
 //! The lines of the table.
 
-use super::column::Interface;
 use super::message::{Filter, Mark};
+use super::servers::Interface;
 use node::clock::wall_ms;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The servers of one column of the table, and the connection to them.
+//! The servers of one cell, and the connection to them.
 
 use super::grpc::Grpc;
 use super::remoting::Remoting;
@@ -16,8 +16,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The first restores the default, which the quick start's files change. The second only admits SQL92 filters.
-const BROKER_KEYS: [&str; 2] = ["mappedFileSizeCommitLog=1073741824", "enablePropertyFilter=true"];
+/// The quick start's files change this default.
+const LOG_FILE_SIZE: &str = "mappedFileSizeCommitLog=1073741824";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Interface {
@@ -33,7 +33,7 @@ pub enum Link {
 }
 
 /// The processes end when this is dropped.
-pub struct Column {
+pub struct Servers {
     pub link: Arc<Link>,
     pub admin: Admin,
     /// The master's address.
@@ -42,9 +42,9 @@ pub struct Column {
     cluster: Cluster,
 }
 
-impl Column {
-    pub async fn start(programs: PathBuf, keys: &[String], interface: Interface) -> anyhow::Result<Column> {
-        let broker_keys = [&BROKER_KEYS.map(str::to_owned), keys].concat();
+impl Servers {
+    pub async fn start(programs: PathBuf, keys: &[String], interface: Interface) -> anyhow::Result<Servers> {
+        let broker_keys = [&[LOG_FILE_SIZE.to_owned()], keys].concat();
         let cluster = Cluster::start(&Variant { label: "features", programs, broker_keys }).await?;
         let admin = admin(&cluster.files).with_timeout(TIMEOUT);
         let master = admin.master_address(BROKER_SET).await?.context("the set has no master")?;
@@ -57,7 +57,7 @@ impl Column {
                 (remoting(&address), Some(proxy))
             }
         };
-        Ok(Column { link: Arc::new(link), admin, master, _proxy: proxy, cluster })
+        Ok(Servers { link: Arc::new(link), admin, master, _proxy: proxy, cluster })
     }
 
     /// Returns the number of messages in a topic.
