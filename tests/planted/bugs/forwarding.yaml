@@ -211,3 +211,11 @@
       after: '((Location::Here | Location::Draining, epoch), Some(named)) =>'
       sound: 'named == epoch'
       faulty: 'named != epoch'
+
+- name: OwnPropertiesDoNotTellSendsApart
+  what: a repeat is acknowledged and never stored, because another producer's message has its id and body
+  test: remoting::tests::relayed_repeats::another_property_of_the_application_makes_another_send
+  edits:
+    - file: proto/src/message/identity.rs
+      sound: '!is_reserved(name)'
+      faulty: 'false'

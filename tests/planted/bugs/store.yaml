@@ -595,3 +595,11 @@
     - file: broker/store/src/queues.rs
       sound: kind.is_symlink()
       faulty: 'false'
+
+- name: ZeroesLandOnMessages
+  what: the zeroes ahead of the log overwrite the message that was just appended
+  test: tests::flushing::most_small_flushes_only_overwrite_blocks_and_no_zeroes_land_on_a_message
+  edits:
+    - file: broker/store/src/log/prefill.rs
+      sound: position.next_multiple_of(PAGE)
+      faulty: position - position % PAGE
