@@ -8,6 +8,7 @@
 use foldhash::quality::FixedState;
 use proto::code::request;
 use proto::message::Identity;
+use proto::properties;
 use proto::remoting::Frame;
 use std::collections::HashMap;
 use std::hash::BuildHasher;
@@ -44,8 +45,10 @@ fn fingerprint(send: &Frame) -> u64 {
     let [topic, flag, attempts, born, properties] = names.map(|name| send.ext.get(name).unwrap_or_default());
     // A batch gets a new id each time. Its body has the ids of its messages.
     let properties = if send.code == request::SEND_BATCH_MESSAGE { "" } else { properties };
+    // A master changes these, so sends that differ only in them may look the same in its log.
+    let properties = properties::retain(properties, |name| !properties::OF_DELIVERY.contains(&name));
     let number = |text: &str| text.parse().unwrap_or(0);
-    let identity = Identity::new(topic, number(flag), number(attempts), properties, &send.body);
+    let identity = Identity::new(topic, number(flag), number(attempts), &properties, &send.body);
     let hasher = FixedState::default();
     hasher.hash_one((identity.fingerprint(&hasher), born))
 }
@@ -61,7 +64,7 @@ mod tests {
     #[test]
     fn sends_are_twins_unless_a_master_tells_them_apart() {
         let mut twins = Twins::default();
-        let sends = [("", "a"), ("", "b"), ("TAGS\u{1}x", "a"), ("color\u{1}red", "a"), ("WAIT\u{1}true", "a")];
+        let sends = [("", "a"), ("", "b"), ("TAGS\u{1}x", "a"), ("color\u{1}red", "a"), ("DELAY\u{1}19", "a")];
         assert_eq!(sends.map(|(properties, body)| twins.count(&send(properties, body))), [0, 0, 0, 0, 1]);
     }
 
