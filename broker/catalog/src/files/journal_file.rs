@@ -31,14 +31,15 @@ struct Ends {
 }
 
 impl JournalFile {
-    /// The file has to end with its last line.
+    /// Only zeroes may follow the file's last line.
     pub(super) fn open(path: &Path) -> io::Result<JournalFile> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         atomic_file::sync_folder(path)?;
-        let length = file.metadata()?.len();
-        let ends = Mutex::new(Ends { lines: length, zeroes: length });
+        let bytes = std::fs::read(path)?;
+        let lines = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
+        let ends = Mutex::new(Ends { lines, zeroes: bytes.len() as u64 });
         // The last process may have left lines that are only in memory.
-        let appended = u64::from(length > 0).into();
+        let appended = u64::from(lines > 0).into();
         Ok(JournalFile { file, ends, appended, synced: 0.into(), has_failed: false.into(), syncing: Mutex::default() })
     }
 

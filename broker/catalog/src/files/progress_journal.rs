@@ -92,8 +92,6 @@ impl ProgressJournal {
             if bytes[kept..].iter().any(|byte| *byte != 0) {
                 let why = if replay == Replay::Damaged { "damaged" } else { "torn, or ahead of the log or the table" };
                 tracing::warn!(path = %path.display(), byte = kept, why, "the rest of this journal is dropped");
-            }
-            if kept < bytes.len() {
                 cut(path, kept).map_err(|error| json_file::failed(path, "shorten", error))?;
             }
         }
