@@ -373,7 +373,7 @@ impl Store {
     }
 
     /// Fails if the store [has failed](Store::has_failed).
-    pub(crate) fn check_usable(&self) -> Result<(), StoreError> {
+    pub fn check_usable(&self) -> Result<(), StoreError> {
         self.health.failed.get().map_or(Ok(()), |why| Err(StoreError::Unusable(why.clone())))
     }
 

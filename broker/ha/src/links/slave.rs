@@ -318,6 +318,10 @@ impl MasterLink {
                 },
                 _ = flushed.changed(), if self.shared.config.sync_flush => {}
                 _ = tick.tick() => {
+                    // After a failed flush this replica would wait for its own disk, and blame its silent master.
+                    if self.shared.own_end() < self.shared.store.max_offset() {
+                        self.shared.store.check_usable()?;
+                    }
                     let looked = slave.on_tick(&mut connection);
                     connection.deliver(looked).await?;
                 }
