@@ -269,6 +269,8 @@ async fn a_pop_that_outlives_its_receive_gives_its_message_back_uncounted() {
     assert_eq!(status(&leaving, "Heartbeat", &()).await, Status::ok());
     let staying = connect(&b, "staying").await;
     send(&staying, [in_queue_of_eight(5)]).await;
+    // Otherwise the new receive might take the message before the old pop does.
+    while succeed(&b, waiting.clone().with_ext("queueId", -1)).await.ext.get("pollingNum") == Some("1") {}
     assert_eq!(system(&receive_one(&staying, &request).await).delivery_attempt(), 1);
 }
 

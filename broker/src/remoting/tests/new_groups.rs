@@ -110,21 +110,27 @@ async fn so_does_a_consumer_that_asks_for_the_end_to_begin_there() {
     broker.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_group_that_adds_a_topic_does_not_get_its_history() {
-    let broker = with_group_created_ahead().await;
+/// Lets a group without consumers begin to read another topic, so that the time of its creation no longer counts.
+async fn make_old(broker: &Fixture, group: &str) {
     assert_eq!(broker.send("U", 0, "read").await.code, response::SUCCESS);
-    let commit = UpdateConsumerOffsetRequest {
-        consumer_group: "ahead".into(),
-        topic: "U".into(),
-        queue_id: 0,
-        commit_offset: 0,
-    };
+    let commit =
+        UpdateConsumerOffsetRequest { consumer_group: group.into(), topic: "U".into(), queue_id: 0, commit_offset: 0 };
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
     let mut facts = messaging::consume::GroupFacts::default();
     for _ in 0..2 {
         facts.look(&broker.broker()).await;
     }
+}
+
+async fn leave(broker: &Fixture, group: &str) {
+    let leave = Frame::request(request::UNREGISTER_CLIENT).with_ext("clientID", group);
+    assert_eq!(broker.call(leave.with_ext("consumerGroup", group)).await.code, response::SUCCESS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_group_that_adds_a_topic_does_not_get_its_history() {
+    let broker = with_group_created_ahead().await;
+    make_old(&broker, "ahead").await;
     assert_eq!(broker.call(heartbeat("ahead", LAST)).await.code, response::SUCCESS);
     assert_eq!(first_offset(&broker, "ahead").await, AFTER + 1);
     broker.stop().await;
@@ -274,7 +280,10 @@ async fn without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_hist
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it() {
-    let root = with_history(&[heartbeat("last", LAST)], |_| {}).await.stop().await;
+    let broker = with_history(&[heartbeat("last", LAST)], |_| {}).await;
+    leave(&broker, "last").await;
+    make_old(&broker, "last").await;
+    let root = broker.stop().await;
     tokio::time::sleep(LONG_AGO).await;
     let broker = Fixture::start_on(root, |_| {}).await;
     assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
@@ -285,8 +294,7 @@ async fn a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_consumer_that_connects_again_gets_what_came_since_its_first_connection() {
     let broker = with_history(&[heartbeat("last", LAST)], |_| {}).await;
-    let leave = Frame::request(request::UNREGISTER_CLIENT).with_ext("clientID", "last");
-    assert_eq!(broker.call(leave.with_ext("consumerGroup", "last")).await.code, response::SUCCESS);
+    leave(&broker, "last").await;
     tokio::time::sleep(LONG_AGO).await;
     assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
     assert_eq!(first_offset(&broker, "last").await, 1);

@@ -491,6 +491,8 @@ mod tests {
         client.read_u8().await.unwrap();
 
         let _never_ends = use_up(&address).await;
-        client.read_exact(&mut vec![0; LARGE]).await.unwrap();
+        // A wait for the quota would end by itself, after `LONGEST_COSTLY_WAIT`.
+        let mut rest = vec![0; LARGE];
+        tokio::time::timeout(LONGEST_COSTLY_WAIT / 2, client.read_exact(&mut rest)).await.unwrap().unwrap();
     }
 }
