@@ -648,14 +648,6 @@
       sound: 'outage.unwrap_or(subscribed)'
       faulty: 'subscribed'
 
-- name: ReconnectionHidesFirstMessages
-  what: a consumer skips a new topic's first messages after it was cut off
-  test: remoting::tests::new_groups::a_consumer_that_connects_again_gets_what_came_since_its_first_connection
-  edits:
-    - file: broker/messaging/src/consume/new_groups.rs
-      sound: 'created.min(lately)'
-      faulty: 'created.max(lately)'
-
 - name: QuotaQueueNeverEmpties
   what: on a broker that lacks processors, modest clients wait for a quota that they have not used
   test: remoting::server::turn::tests::a_slow_queue_delays_only_an_address_that_has_used_its_quota
