@@ -363,3 +363,12 @@ fn a_successor_knows_what_consumers_were_told() {
         assert!(rules.iter().any(|rule| ["commit", "lock", "fifo"].contains(rule)), "{mutant:?}: {rules:?}");
     }
 }
+
+#[test]
+fn a_repeat_does_not_bring_back_a_message_whose_topic_was_deleted() {
+    let schedule = "seed 478; calm at 10842 ms; without loss; without duplicates; 2000 ms: kill C2 for 7242 ms; \
+                    2000 ms: kill C3 for 7242 ms; 7202.957 ms: delete a; 10184.428 ms: delete a; \
+                    10742.774 ms: kill a.master for 446 ms";
+    let violation = play(&schedule.parse().expect("a schedule"), None, TraceMode::Nothing).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}

@@ -77,17 +77,20 @@ pub struct RecentMessages<'a> {
 }
 
 impl RecentMessages<'_> {
-    /// The records that equal `message`. Of more than two, it may know only the newest two.
+    /// The records that equal `message`. Of more than two, it may know only the newest two. Those of a deleted topic
+    /// do not count, because an application may fill the new topic with the same messages.
     pub fn copies(&self, message: &Message, fingerprint: Fingerprint) -> impl Iterator<Item = LogSlice> {
         let is_copy = move |record: &Record<'_>| {
             let is_recent = record.store_timestamp.abs_diff(node::clock::wall_ms()) <= WINDOW_MS;
-            is_recent && Identity::of_record(record) == Identity::of_message(message)
+            let identity = Identity::of_record(record);
+            let is_deleted = record.physical_offset < self.store.topics.get().deleted_below(identity.topic);
+            is_recent && !is_deleted && identity == Identity::of_message(message)
         };
         self.table.find(fingerprint).filter_map(move |at| self.store.record_if(at, is_copy))
     }
 
     /// The records that are like `message` and were born at its time, in the order of the log. The clocks of brokers do
-    /// not count.
+    /// not count. Nor does a deletion of the topic, after which the same request must not bring its message back.
     pub fn twins(&self, message: &Message, fingerprint: Fingerprint) -> Vec<LogSlice> {
         let older = self.table.find(self.store.recent.with_birth(fingerprint, message.born_timestamp));
         let offsets: BTreeSet<Offset> = self.table.find(fingerprint).chain(older).collect();
@@ -217,11 +220,9 @@ impl Store {
         }
     }
 
-    /// The record at `offset`, if it is wanted and its topic was not deleted since.
+    /// The record at `offset`, if it is wanted.
     fn record_if(&self, offset: Offset, is_wanted: impl Fn(&Record<'_>) -> bool) -> Option<LogSlice> {
         let slice = self.record_at(offset).ok()??;
-        let record = Record::decode(&slice).ok()?;
-        let is_deleted = offset < self.topics.get().deleted_below(Identity::of_record(&record).topic);
-        (!is_deleted && is_wanted(&record)).then_some(slice)
+        is_wanted(&Record::decode(&slice).ok()?).then_some(slice)
     }
 }
