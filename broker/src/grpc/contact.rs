@@ -32,6 +32,11 @@ impl Line {
     pub fn has_broken(&self) -> bool {
         self.stream_ended.is_cancelled() || self.closed.is_cancelled() && !self.is_for_one_call()
     }
+
+    /// Whether this is another connection than `earlier`, which has broken.
+    pub fn replaces(&self, earlier: &Line) -> bool {
+        earlier.has_broken() && !Arc::ptr_eq(&self.calls, &earlier.calls)
+    }
 }
 
 pub struct Contact {

@@ -152,7 +152,8 @@ impl Deliveries {
         if next.id.is_some() && next.id == delivery.attempt.id {
             return self.forget(|candidate, _| candidate == number);
         }
-        if pause < next.repeated_after {
+        // A replica that has stood still sees no pause, however long the client has waited before it connected anew.
+        if pause < next.repeated_after && !next.line.replaces(&delivery.attempt.line) {
             delivery.evidence = Evidence::Confirmed;
         } else if delivery.attempt.line.has_broken() && !delivery.was_behind_others {
             delivery.evidence = Evidence::Doubted;

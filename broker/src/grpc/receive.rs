@@ -233,7 +233,14 @@ impl Receive<'_> {
             is_continued,
             drops_exhausted: false,
         };
-        source.pop(pop).await
+        let overdue_at = Instant::now() + Duration::from_millis(poll_time as u64) + SHORTEST_POP;
+        let batch = source.pop(pop).await;
+        // This process may have stood still. If the client has given up meanwhile, its call ends here, and the messages
+        // are given back. Its next receive would otherwise look like a confirmation.
+        if Instant::now() > overdue_at {
+            tokio::time::sleep(PAUSE).await;
+        }
+        batch
     }
 
     /// The SDKs neither compare tags, which the queues know only by their hashes, nor count attempts. So such messages

@@ -91,3 +91,13 @@ fn a_send_that_a_proxy_repeats_without_its_mark_is_found_twice() {
     assert!(violation(Some(Mutant::ProxyMarksNoRepeat)).is_some_and(|violation| violation.rule == "once"));
     assert!(violation(None).is_none());
 }
+
+/// The paused replica has popped for a Go consumer, which gives up and comes back on a new connection.
+#[test]
+fn a_replica_that_has_stood_still_does_not_renew_what_its_client_has_given_up() {
+    let schedule = "fifo; network 37; calm at 90000 ms; 15997 ms: switch a; 26861 ms: kill b.slave for 50 ms; \
+                    32568 ms: kill a.master for 1000 ms; 37687 ms: kill b for 1000 ms; 41642 ms: switch b; \
+                    56097 ms: kill a.slave for 50 ms; 66345 ms: pause b.master for 8000 ms";
+    let violation = play(&schedule.parse().expect("a schedule"), None, TraceMode::Nothing).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}

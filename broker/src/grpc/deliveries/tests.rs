@@ -45,17 +45,28 @@ fn renewed_until(mut deliveries: Deliveries, is_connected: bool) -> Millis {
 #[test]
 fn a_client_that_asks_again_at_once_has_its_messages_wherever_it_goes() {
     for is_connected in [true, false] {
-        let mut deliveries = with_delivery(over_broken_line("first"));
-        assert_eq!(deliveries.asked_again(20, &attempt("second")), []);
+        let first = over_broken_line("first");
+        let second = Attempt { line: first.line.clone(), ..attempt("second") };
+        let mut deliveries = with_delivery(first);
+        assert_eq!(deliveries.asked_again(20, &second), []);
         assert_eq!(renewed_until(deliveries, is_connected), 3 * 3_600 - 10);
     }
 }
 
 #[test]
+fn a_receive_on_a_new_connection_confirms_nothing_however_soon_it_is_read() {
+    let mut deliveries = with_delivery(over_broken_line("first"));
+    deliveries.asked_again(0, &attempt("second"));
+    assert_eq!(renewed_until(deliveries, true), 0);
+}
+
+#[test]
 fn an_sdk_that_repeats_a_failed_receive_at_once_does_not_confirm_the_lost_answer() {
     let go = Abilities::of(Sdk { language: "GO", version: "5.1.4", has_tls: false });
-    let mut deliveries = with_delivery(over_broken_line("first"));
-    deliveries.asked_again(20, &Attempt { repeated_after: go.repeats_receive_after, ..attempt("second") });
+    let first = over_broken_line("first");
+    let second = Attempt { repeated_after: go.repeats_receive_after, line: first.line.clone(), ..attempt("second") };
+    let mut deliveries = with_delivery(first);
+    deliveries.asked_again(20, &second);
     assert_eq!(renewed_until(deliveries, true), 0);
 }
 
