@@ -207,7 +207,7 @@ impl ReplicaEnvironment for SimulatedEnvironment<'_> {
         broker.accept_slaves(epoch);
         if let Some(last_master) = ctx.truth(broker.set).last_master() {
             let behind_ms = ctx.wall(ctx.broker(last_master)) - ctx.wall(broker.node);
-            ctx.truth(broker.set).successor_is_behind(behind_ms.max(0));
+            ctx.truth(broker.set).successor_is_behind(epoch, behind_ms.max(0));
         }
         ctx.truth(broker.set).leads(broker.index, epoch);
         ctx.reaches(Point::Epoch, broker.node);

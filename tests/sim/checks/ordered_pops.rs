@@ -46,7 +46,7 @@ impl GroundTruth {
         let held = queue.last_pop.filter(binds).filter(is_held);
         let acknowledged = queue.last_ack.filter(binds).filter(|ack| receipt.offset <= ack.receipt.offset);
         if queue.last_pop.is_none_or(|pop| pop.master.epoch <= master.epoch) {
-            queue.set_back = 0;
+            queue.set_back = self.pops.set_back_since(master);
             queue.last_pop = Some(Answered { master, receipt });
         }
         if let Some(pop) = held {

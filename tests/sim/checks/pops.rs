@@ -62,9 +62,16 @@ pub struct Pops {
     messages: BTreeMap<u32, Message>,
     /// When the clock of a broker was last set, in microseconds.
     clock_set_at: Option<u64>,
+    /// By how many ms the clock of each epoch's master was behind that of the master before.
+    set_backs: BTreeMap<Epoch, i64>,
 }
 
 impl Pops {
+    /// A deposed master may still answer, when its successors have already set the time back by so many ms.
+    pub(super) fn set_back_since(&self, master: Answerer) -> i64 {
+        self.set_backs.iter().filter(|(epoch, _)| **epoch > master.epoch).map(|(_, ms)| ms).sum()
+    }
+
     pub(super) fn sends(&mut self, message: u32) {
         self.messages.insert(message, Message::default());
     }
@@ -118,14 +125,14 @@ impl GroundTruth {
         if !self.readers_are_promised() {
             return;
         }
-        let at = by.at;
+        let (at, set_back) = (by.at, self.pops.set_back_since(by.master));
         let Some(it) = self.pops.messages.get_mut(&message).filter(|it| it.at.contains(&at)) else {
             return self.fail("S3", format!("message {message} is popped from {at}, where it is not confirmed"));
         };
         self.uses.popped += 1;
         self.uses.popped_again += u64::from(!it.hidden.is_empty());
         let before = it.hidden.iter().position(|it| it.by.at == at).map(|before| it.hidden.swap_remove(before));
-        it.hidden.push(Hidden { by, since_wall: by.pop_time, set_back: 0 });
+        it.hidden.push(Hidden { by, since_wall: by.pop_time, set_back });
         if let Some(before) = before.filter(|it| it.binds(by.master.epoch, by.pop_time)) {
             let (left, earlier) = (before.by.visible_at - by.pop_time, before.by.master.epoch);
             let why = format!(
@@ -146,12 +153,13 @@ impl GroundTruth {
     /// A master has answered at `wall` that a message is acknowledged, or hidden as `by` says. `pop_time` is in the
     /// receipt handle.
     pub fn acks_or_keeps(&mut self, message: u32, pop_time: i64, wall: i64, by: HandOut) {
+        let set_back = self.pops.set_back_since(by.master);
         let hidden = self.pops.messages.get_mut(&message).into_iter().flat_map(|it| &mut it.hidden);
         // Other answers have come too late, and have no effect.
         for it in hidden.filter(|it| (it.by.at, it.by.pop_time) == (by.at, pop_time) && wall < it.by.visible_at) {
             // A master that need not know the handle may have copied the message already.
             let master = if it.binds(by.master.epoch, wall) { by.master } else { NOBODY };
-            *it = Hidden { by: HandOut { master, ..by }, since_wall: wall, set_back: 0 };
+            *it = Hidden { by: HandOut { master, ..by }, since_wall: wall, set_back };
         }
     }
 
@@ -161,7 +169,8 @@ impl GroundTruth {
     }
 
     /// A new master's clock is so many ms behind that of the last one, so it shows less when an invisible time ends.
-    pub fn successor_is_behind(&mut self, ms: i64) {
+    pub fn successor_is_behind(&mut self, epoch: Epoch, ms: i64) {
+        self.pops.set_backs.insert(epoch, ms);
         self.pops.hidden().for_each(|hidden| hidden.set_back += ms);
         self.ordered_queues.iter_mut().for_each(|queue| queue.set_back += ms);
     }
