@@ -9,7 +9,7 @@ mod tables;
 mod target;
 
 use anyhow::{Context, ensure};
-use archive::{Bucket, History, Location, Marker, Records, S3Bucket, Uploader};
+use archive::{Bucket, History, Location, Marker, Records, S3Bucket, Secrets, Uploader};
 use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
 use messaging::config::Config;
@@ -53,6 +53,17 @@ pub fn location(config: &Config) -> Location {
         is_virtual_hosted: config.object_store_virtual_hosted,
         trust_path: config.object_store_trust_cert_path.clone(),
     })
+}
+
+/// The only place where the archive gets the shared secret. Call it at each use, because the secret may change.
+fn secrets(config: &Config) -> anyhow::Result<Option<Secrets>> {
+    let secret = config.access.secret(config.credentials()?);
+    Ok(secret.map(|it| Secrets { current: it.secret_key, others: Vec::from_iter(it.other_key) }))
+}
+
+fn with_secrets(history: History, config: &Config) -> History {
+    let config = config.clone();
+    history.with_secrets(move || secrets(&config).map_err(|error| format!("{error:#}")))
 }
 
 /// `None` unless this replica is the master of a set with an archive.
@@ -105,9 +116,10 @@ struct Master {
 }
 
 /// What the last successful round has uploaded.
-#[derive(Clone, Copy)]
 struct Uploaded {
     versions: Versions,
+    /// What the users are encrypted with, if the objects themselves are not.
+    users_secrets: Option<Secrets>,
     at: Instant,
 }
 
@@ -150,7 +162,7 @@ impl Master {
         }
         let id = self.history_id().context("the tables name no history")?;
         self.mastership.archive.send_modify(|status| status.history.clone_from(&id));
-        let history = History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id);
+        let history = with_secrets(History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id), config);
         let epochs = replication.epochs().into_iter().map(|span| EpochEntry { epoch: span.epoch, start: span.start });
         let epochs = EpochHistory::from_entries(epochs)?;
         let confirmed = tables::log_begin(store)..store.confirmed_records_end();
@@ -199,13 +211,12 @@ impl Master {
                 trusted_until = began + EXPIRY_PERIOD;
             }
             let settings = versions.borrow().settings;
-            match self.round(&mut uploader, uploaded).await {
+            match self.round(&mut uploader, uploaded.take()).await {
                 Ok(now) => {
                     uploaded = Some(now);
                     _ = with_point.set(history.clone());
                 }
                 Err(error) => {
-                    uploaded = None;
                     self.note_failure(&error);
                     // The archive may be full. Until a point names the log that this master needs, expiry may delete
                     // some of it, so it runs only before a round that doubts the bucket.
@@ -230,12 +241,16 @@ impl Master {
     async fn round(&self, uploader: &mut Uploader, last: Option<Uploaded>) -> anyhow::Result<Uploaded> {
         uploader.check_place().await?;
         let time_ms = wall_ms();
+        let users_secrets = self.keep_keys(uploader).await?;
+        // The newest point must not need a former secret for its users.
+        let last = last.filter(|last| last.users_secrets == users_secrets);
         let versions = Versions::of(&self.broker);
+        let has_settings = last.as_ref().is_some_and(|last| last.versions.has_settings_of(&versions));
         let still_true = last.filter(|last| last.versions == versions && last.at.elapsed() < IDLE_PERIOD);
         if still_true.is_none() {
-            let broker = self.broker.clone();
-            let has_settings = last.is_some_and(|last| last.versions.has_settings_of(&versions));
-            let snapshot = node::task::computing(move || tables::snapshot(&broker, !has_settings)).await??;
+            let (broker, secrets) = (self.broker.clone(), users_secrets.clone());
+            let snapshot = move || tables::snapshot(&broker, !has_settings, secrets.as_ref());
+            let snapshot = node::task::computing(snapshot).await?;
             self.check_lasts()?;
             let archive = &self.mastership.archive;
             uploader.upload(snapshot, |end| archive.send_modify(|status| status.archived_to = end)).await?;
@@ -246,7 +261,20 @@ impl Master {
             }
             status.newest_ms = Some(time_ms);
         });
-        Ok(still_true.unwrap_or(Uploaded { versions, at: Instant::now() }))
+        Ok(still_true.unwrap_or(Uploaded { versions, users_secrets, at: Instant::now() }))
+    }
+
+    /// Returns the secrets for the users, if the objects themselves are not encrypted.
+    async fn keep_keys(&self, uploader: &mut Uploader) -> anyhow::Result<Option<Secrets>> {
+        let secrets = secrets(&self.broker.config)?;
+        let version = *self.broker.replication.format_version().borrow();
+        uploader.keep_keys(secrets.as_ref(), version).await?;
+        if let Err(error) = uploader.delete_replaced_keys().await {
+            tracing::warn!(%error, "old keys of the archive are not deleted, so a former secret may still open it");
+        }
+        let is_encrypted = uploader.encrypts();
+        self.mastership.archive.send_modify(|status| status.is_encrypted = is_encrypted);
+        Ok(secrets.filter(|_| !is_encrypted))
     }
 
     fn note_failure(&self, error: &anyhow::Error) {

@@ -17,6 +17,8 @@ pub const LOWEST_VERSION: FormatVersion = 4;
 pub const UNDELETE_FORMAT: FormatVersion = 5;
 /// From this format on, a replica may leave its minimum of in-sync replicas to the controllers.
 pub const DERIVED_MINIMUM_FORMAT: FormatVersion = 5;
+/// From this format on, a master with a shared secret encrypts all objects of its archive.
+pub const ENCRYPTED_ARCHIVE_FORMAT: FormatVersion = 5;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

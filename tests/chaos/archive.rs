@@ -1,5 +1,6 @@
 //! A site is lost with all its disks, and its broker set comes back from the archive (docs/BACKUP.md).
 
+mod encryption;
 mod outages;
 mod refusals;
 pub(super) mod site;

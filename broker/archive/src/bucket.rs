@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use proto::Offset;
+use proto::{Epoch, Offset};
 use std::path::Path;
 
 /// The parts of a name are separated by `/`.
@@ -48,4 +48,28 @@ pub enum ArchiveError {
     NewerFormat { name: String, format: u8 },
     #[error("an object is missing in {folder}: none has the log from offset {from} on")]
     Gap { folder: String, from: Offset },
+    #[error(
+        "the history {0} is encrypted, and this broker has no shared secret: give it the set's `controllerAccessKey` \
+         and `controllerSecretKey`, or see `If the secret is lost` in docs/BACKUP.md"
+    )]
+    NoSecret(String),
+    #[error(
+        "the history {0} is encrypted with another shared secret: give the one that its master had last as \
+         `controllerSecretKey` or `controllerOtherSecretKey`, or see `If the secret is lost` in docs/BACKUP.md"
+    )]
+    OtherSecret(String),
+    #[error(
+        "the key of the object {0} is missing: bring back its history's folder `keys`, or see `If the secret is \
+         lost` in docs/BACKUP.md"
+    )]
+    NoKey(String),
+    /// Unlike that of another object, this damage cannot be passed over.
+    #[error("the keys cannot be read: {0}. Bring that object back, or see `If the secret is lost` in docs/BACKUP.md")]
+    DamagedKeys(String),
+}
+
+impl ArchiveError {
+    pub(crate) fn later_master(epoch: Epoch) -> ArchiveError {
+        ArchiveError::Unavailable(format!("a master of the later epoch {epoch} has written there"))
+    }
 }

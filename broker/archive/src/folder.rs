@@ -1,12 +1,17 @@
-//! A folder as a [`Bucket`].
+//! A folder as a [`Bucket`]. The folders that it creates within that are only for their owner.
 
 use crate::bucket::{ArchiveError, Bucket};
 use async_trait::async_trait;
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::local::LocalFileSystem;
+use std::fs::{DirBuilder, Permissions};
 use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+const OWNER_ONLY: u32 = 0o700;
+const OF_OTHERS: u32 = 0o007;
 
 pub(crate) struct Folder {
     path: PathBuf,
@@ -30,6 +35,31 @@ impl Folder {
         };
         node::task::blocking(read).await.map_err(failed)?
     }
+
+    /// `object_store` would create the folders of this object for everybody.
+    async fn prepare(&self, name: &str) -> io::Result<()> {
+        let file = self.files.path_to_filesystem(&name.into())?;
+        let depth = name.matches('/').count();
+        let prepare = move || {
+            let folders: Vec<_> = file.ancestors().skip(1).take(depth).collect();
+            folders.into_iter().rev().try_for_each(make_private)
+        };
+        node::task::blocking(prepare).await.map_err(io::Error::other)?
+    }
+}
+
+/// A folder that is there keeps the rights of its group, which Kubernetes' `fsGroup` needs.
+fn make_private(folder: &Path) -> io::Result<()> {
+    let Ok(mode) = folder.metadata().map(|it| it.permissions().mode()) else {
+        // Being recursive, this succeeds if another put comes first.
+        DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(folder)?;
+        return node::atomic_file::sync_folder(folder);
+    };
+    if mode & OF_OTHERS != 0 {
+        // Some shares have fixed rights, and must be written all the same.
+        let _closed = std::fs::set_permissions(folder, Permissions::from_mode(mode & !OF_OTHERS));
+    }
+    Ok(())
 }
 
 fn names(folder: &Path, wants_folders: bool) -> io::Result<Vec<String>> {
@@ -47,8 +77,9 @@ fn names(folder: &Path, wants_folders: bool) -> io::Result<Vec<String>> {
 #[async_trait]
 impl Bucket for Folder {
     async fn put(&self, name: &str, content: Bytes) -> Result<(), ArchiveError> {
-        let written = self.files.put(&name.into(), content.into()).await;
-        written.map(drop).map_err(|error| failed(format!("{}: cannot write: {error}", self.path.join(name).display())))
+        let unwritten = |why: String| failed(format!("{}: cannot write: {why}", self.path.join(name).display()));
+        self.prepare(name).await.map_err(|error| unwritten(error.to_string()))?;
+        self.files.put(&name.into(), content.into()).await.map(drop).map_err(|error| unwritten(error.to_string()))
     }
 
     async fn get(&self, name: &str) -> Result<Bytes, ArchiveError> {

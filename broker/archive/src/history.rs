@@ -2,29 +2,37 @@
 
 use crate::bucket::{ArchiveError, Bucket};
 use crate::envelope;
+use crate::keyring::Keyring;
 use crate::marker::Marker;
 use crate::names::{self, ChunkName, News, PointName};
 use crate::plan::{self, LONGEST_CHUNK, Piece};
+use crate::secrets::Secrets;
 use crate::users::StoredUsers;
+use bytes::Bytes;
 use ha::replica::epochs::EpochHistory;
 use proto::ha::EpochEntry;
 use proto::{Epoch, Offset};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub(crate) const KEYS: &str = "keys";
 pub(crate) const LOG: &str = "log";
 pub(crate) const POINTS: &str = "points";
 pub(crate) const SETTINGS: &str = "settings";
 const NEWS: &str = "news";
 
-/// Cheap to clone.
+type ReadSecrets = dyn Fn() -> Result<Option<Secrets>, String> + Send + Sync;
+
+/// Cheap to clone. Clones share their keys.
 #[derive(Clone)]
 pub struct History {
     bucket: Arc<dyn Bucket>,
     /// `<cluster>/<set>/<history>`
     folder: Arc<str>,
     pub(crate) marker: Marker,
+    secrets: Arc<ReadSecrets>,
+    keyring: Arc<Mutex<Keyring>>,
 }
 
 /// A moment to which a set can be restored.
@@ -61,7 +69,13 @@ pub struct Settings {
 impl History {
     pub fn new(bucket: Arc<dyn Bucket>, cluster: &str, broker_set: &str, id: &str) -> History {
         let marker = Marker::new(bucket.clone(), cluster, broker_set);
-        History { bucket, folder: format!("{cluster}/{broker_set}/{id}").into(), marker }
+        let folder = format!("{cluster}/{broker_set}/{id}").into();
+        History { bucket, folder, marker, secrets: Arc::new(|| Ok(None)), keyring: Arc::default() }
+    }
+
+    /// `read` is called whenever an object has a key that is not known yet, because the secret may have changed.
+    pub fn with_secrets(self, read: impl Fn() -> Result<Option<Secrets>, String> + Send + Sync + 'static) -> History {
+        History { secrets: Arc::new(read), ..self }
     }
 
     /// An id that begins with `time`, so that operators can tell their histories apart.
@@ -198,8 +212,17 @@ impl History {
     }
 
     pub(crate) async fn put(&self, name: String, content: Vec<u8>) -> Result<(), ArchiveError> {
+        let key = self.keyring().writing;
+        self.put_object(name, move |name| envelope::wrap(name, &content, key)).await
+    }
+
+    pub(crate) async fn put_object(
+        &self,
+        name: String,
+        wrap: impl FnOnce(&str) -> Result<Bytes, ArchiveError> + Send + 'static,
+    ) -> Result<(), ArchiveError> {
         let full_name = self.full_name(&name);
-        let object = computing(move || envelope::wrap(&name, &content)).await?;
+        let object = computing(move || wrap(&name)).await?;
         self.marker.demand().await?;
         self.bucket.put(&full_name, object).await?;
         // If the disk has gone meanwhile, the object may be below its mount point.
@@ -207,18 +230,49 @@ impl History {
     }
 
     pub(crate) async fn get(&self, name: &str) -> Result<Vec<u8>, ArchiveError> {
-        let full_name = self.full_name(name);
-        let object = self.bucket.get(&full_name).await?;
-        let name = name.to_owned();
-        computing(move || envelope::unwrap(&name, &full_name, &object)).await
+        let object = self.get_object(name).await?;
+        // The checksum comes first, so a damaged object costs no look at the key lists.
+        let lists = match self.unwrap(name, object.clone()).await {
+            Err(ArchiveError::NoKey(_)) => {
+                let secrets = (self.secrets)().map_err(ArchiveError::Unavailable)?;
+                self.open_key_lists(secrets.as_ref()).await?
+            }
+            read => return read,
+        };
+        match self.unwrap(name, object).await {
+            Err(error @ ArchiveError::NoKey(_)) => {
+                Err(lists.into_iter().rev().find_map(|it| it.1.err()).unwrap_or(error))
+            }
+            read => read,
+        }
+    }
+
+    pub(crate) async fn get_object(&self, name: &str) -> Result<Bytes, ArchiveError> {
+        self.bucket.get(&self.full_name(name)).await
+    }
+
+    async fn unwrap(&self, name: &str, object: Bytes) -> Result<Vec<u8>, ArchiveError> {
+        let key = envelope::key_of(&object).and_then(|id| self.keyring().keys.get(&id).copied());
+        let (name, full_name) = (name.to_owned(), self.full_name(name));
+        let content = computing(move || envelope::unwrap(&name, &full_name, &object, key)).await?;
+        self.keyring().has_read_plain |= key.is_none();
+        Ok(content)
+    }
+
+    pub(crate) fn keyring(&self) -> MutexGuard<'_, Keyring> {
+        self.keyring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) async fn delete(&self, name: String) -> Result<(), ArchiveError> {
         self.bucket.delete(&self.full_name(&name)).await
     }
 
-    async fn list(&self, kind: &str, after: &str, most: usize) -> Result<Vec<String>, ArchiveError> {
+    pub(crate) async fn list(&self, kind: &str, after: &str, most: usize) -> Result<Vec<String>, ArchiveError> {
         self.bucket.list(&self.full_name(kind), after, most).await
+    }
+
+    pub(crate) fn folder(&self) -> &str {
+        &self.folder
     }
 
     pub(crate) fn full_name(&self, name: &str) -> String {

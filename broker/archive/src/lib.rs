@@ -4,6 +4,7 @@
 //! <cluster>/<set>/<history>/log/<from>-<to>-<epoch>             a chunk: whole records of one epoch and one log file
 //!                           settings/<epoch>-<number>-<time>    topics, groups and users
 //!                           points/<…>-<time>-<log begin>       consumers' progress, and the log and settings for it
+//!                           keys/<epoch>-<number>               the keys of all others, which the shared secret opens
 //!                           news                                in a folder: the names of the newest objects
 //! <cluster>.<set>.archive                                       in a folder: shows that its disk is mounted
 //! ```
@@ -13,7 +14,8 @@
 //! new one, so it can never harm the set that it was copied from.
 //!
 //! - `names`, `plan` say what an object is called, which chunks make up a log, and what has expired. Pure.
-//! - `envelope`, `users` compress, check and encrypt the objects. Pure.
+//! - `envelope`, `data_key`, `secrets`, `users` compress, check and encrypt the objects. Pure.
+//! - `keyring` reads the keys, and `key_keeper` writes them anew when the master or the secret changes.
 //! - `history` reads and writes them, through a [`Bucket`]. `location` opens a `folder`, or a bucket of `s3`, whose
 //!   requests `http` carries. `marker` notices a folder that is not mounted.
 //! - `uploader` adds to a history, `upkeep` expires and verifies it, and `follower` finds what is new in it.
@@ -21,16 +23,20 @@
 //! This crate does not look into the tables. The broker encodes them, and makes a store of them again.
 
 mod bucket;
+mod data_key;
 mod envelope;
 mod folder;
 mod follower;
 mod history;
 mod http;
+mod key_keeper;
+mod keyring;
 mod location;
 mod marker;
 mod names;
 mod plan;
 mod s3;
+mod secrets;
 mod upkeep;
 mod uploader;
 mod users;
@@ -43,6 +49,7 @@ pub use marker::Marker;
 pub use names::{ChunkName, PointName};
 pub use plan::Piece;
 pub use s3::S3Bucket;
+pub use secrets::Secrets;
 pub use uploader::{Log, Records, Snapshot, Uploader};
 pub use users::StoredUsers;
 

@@ -29,6 +29,14 @@ pub struct PointName {
     pub log_begin: Offset,
 }
 
+/// Later lists are greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct KeyListName {
+    /// Of the master that wrote it.
+    pub epoch: Epoch,
+    pub number: i64,
+}
+
 /// The newest objects of a history in a folder. It is stored as one name a line.
 #[derive(Debug, Default)]
 pub(crate) struct News {
@@ -62,6 +70,19 @@ impl fmt::Display for PointName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let epoch = LAST_EPOCH - i64::from(self.epoch.get());
         write!(f, "{epoch:010}-{:012}-{:013}-{:020}", LAST_NUMBER - self.number, self.time_ms, self.log_begin)
+    }
+}
+
+impl fmt::Display for KeyListName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:010}-{:012}", self.epoch, self.number)
+    }
+}
+
+impl KeyListName {
+    pub(crate) fn parse(name: &str) -> Option<KeyListName> {
+        let [epoch, number] = numbers(name)?;
+        Some(KeyListName { epoch: Epoch(epoch.try_into().ok()?), number }).filter(|list| list.to_string() == name)
     }
 }
 
@@ -111,6 +132,7 @@ mod tests {
         assert_eq!(PointName::parse(&point.to_string()), Some(point));
         assert_eq!(point.of_settings(), "0000000003-000000000017-1800000000000");
         assert_eq!(ChunkName::parse(&format!("{chunk} (copy)")), None);
+        assert_eq!(KeyListName::parse("0000000003-000000000017"), Some(KeyListName { epoch: Epoch(3), number: 17 }));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Masters upload to a folder, and the result is read again. The simulation adds the faults of a bucket.
 
+mod encryption;
+
 use crate::*;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -7,11 +9,18 @@ use ha::replica::epochs::EpochHistory;
 use proto::ha::EpochEntry;
 use proto::{Epoch, Offset};
 use std::ops::Range;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 const MARKER: &str = "c.a.archive";
+
+/// The first one is the current one.
+pub(crate) fn secrets(all: &[&str]) -> Option<Secrets> {
+    let (current, others) = all.split_first()?;
+    Some(Secrets { current: current.to_string(), others: others.iter().map(|it| it.to_string()).collect() })
+}
 
 /// Each byte is a record, and a file has four.
 struct Text(&'static str);
@@ -24,7 +33,7 @@ impl Log for Text {
 }
 
 struct Folder {
-    dir: tempfile::TempDir,
+    dir: Arc<tempfile::TempDir>,
     history: History,
 }
 
@@ -33,7 +42,7 @@ impl Folder {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(MARKER), "").unwrap();
         let history = History::new(Location::Folder(dir.path().into()).open().unwrap(), "c", "a", "h");
-        Folder { dir, history }
+        Folder { dir: Arc::new(dir), history }
     }
 
     async fn master(&self, log: &'static str, epochs: &[(Epoch, Offset)]) -> Result<Uploader, ArchiveError> {
@@ -75,7 +84,7 @@ async fn upload(master: &mut Uploader, time_ms: i64, log: Range<Offset>) {
 
 async fn round(master: &mut Uploader, time_ms: i64, log: Range<Offset>) -> Result<(), ArchiveError> {
     master.check_place().await?;
-    let settings = Some(Settings { tables: b"{}".into(), users: StoredUsers::new(Vec::new(), None) });
+    let settings = Some(Settings { tables: b"orders".into(), users: StoredUsers::new(Vec::new(), None) });
     let snapshot = Snapshot { time_ms, log, log_file_size: 4, settings, progress: Vec::new() };
     master.upload(snapshot, |_| {}).await
 }
@@ -155,15 +164,15 @@ async fn a_mount_point_without_its_disk_takes_nothing_and_is_not_verified() {
     let mut master = folder.master("abcdefg", &[(Epoch(1), 0)]).await.unwrap();
     upload(&mut master, 1, 0..3).await;
     let elsewhere = tempfile::tempdir().unwrap();
-    std::fs::rename(&folder.dir, &elsewhere).unwrap();
-    std::fs::create_dir(&folder.dir).unwrap();
+    std::fs::rename(folder.dir.path(), &elsewhere).unwrap();
+    std::fs::create_dir(folder.dir.path()).unwrap();
     let error = round(&mut master, 2, 0..7).await.unwrap_err();
     assert!(error.to_string().contains(MARKER), "{error}");
     assert_eq!(folder.history.put("log/late".into(), Vec::new()).await.as_ref(), Err(&error));
     assert_eq!(folder.master("abcdefg", &[(Epoch(1), 0), (Epoch(2), 7)]).await.err().as_ref(), Some(&error));
     assert_eq!(folder.problems().await, [error.to_string()]);
     // This fails unless the mount point is still empty.
-    std::fs::rename(&elsewhere, &folder.dir).unwrap();
+    std::fs::rename(&elsewhere, folder.dir.path()).unwrap();
     upload(&mut master, 3, 0..7).await;
     assert_eq!(folder.newest().await.unwrap(), "abcdefg");
 }
@@ -179,6 +188,17 @@ async fn a_folder_of_format_4_is_restored_and_continued() {
     upload(&mut folder.master("abcdeFG", &[(Epoch(1), 0), (Epoch(2), 5)]).await.unwrap(), 2, 0..7).await;
     assert_eq!(folder.newest().await.unwrap(), "abcdeFG");
     assert!(folder.dir.path().join(MARKER).exists());
+}
+
+#[tokio::test]
+async fn other_users_of_the_host_cannot_enter_the_folders() {
+    let folder = Folder::new();
+    let earlier = folder.dir.path().join("c");
+    std::fs::create_dir(&earlier).unwrap();
+    std::fs::set_permissions(earlier, PermissionsExt::from_mode(0o775)).unwrap();
+    upload(&mut folder.master("abc", &[(Epoch(1), 0)]).await.unwrap(), 1, 0..3).await;
+    let mode = |name| folder.dir.path().join(name).metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!(["c", "c/a", "c/a/h", "c/a/h/log"].map(mode), [0o770, 0o700, 0o700, 0o700]);
 }
 
 /// Counts the names that listings touch: all of a folder, or those that a bucket sends.

@@ -48,7 +48,7 @@ impl History {
         report(&verification);
     }
 
-    /// Fails if the bucket does.
+    /// Fails if the bucket does, or if a secret is lacking.
     async fn read_all(
         &self,
         verification: &mut ArchiveVerification,
@@ -70,6 +70,8 @@ impl History {
             match checked {
                 Ok(()) => {}
                 Err(error @ (ArchiveError::Denied(_) | ArchiveError::Unavailable(_))) => return Err(error),
+                // Each further object would try the secrets again, which is slow by design.
+                Err(error @ (ArchiveError::NoSecret(_) | ArchiveError::OtherSecret(_))) => return Err(error),
                 Err(error) => add_problem(verification, error.to_string()),
             }
             verification.read_objects += 1;

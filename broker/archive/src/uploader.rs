@@ -6,11 +6,14 @@
 
 use crate::bucket::ArchiveError;
 use crate::history::{History, LOG, Point, Settings, computing};
+use crate::key_keeper::KeyKeeper;
 use crate::names::{ChunkName, News, PointName};
 use crate::plan;
+use crate::secrets::Secrets;
 use futures_util::future::try_join_all;
 use ha::replica::epochs::EpochHistory;
 use proto::Offset;
+use proto::release::{ENCRYPTED_ARCHIVE_FORMAT, FormatVersion};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -60,6 +63,7 @@ pub struct Uploader {
     news: News,
     /// A folder that a master of format 4 has written has no marker yet.
     has_seen_marker: bool,
+    keys: KeyKeeper,
 }
 
 impl Uploader {
@@ -78,12 +82,7 @@ impl Uploader {
         }
         let newest = history.newest_point().await?;
         let point = match newest {
-            Some(name) if name.epoch > epochs.last_epoch() => {
-                return Err(ArchiveError::Unavailable(format!(
-                    "a master of the later epoch {} has written there",
-                    name.epoch
-                )));
-            }
+            Some(name) if name.epoch > epochs.last_epoch() => return Err(ArchiveError::later_master(name.epoch)),
             Some(name) => match history.point(name).await {
                 Err(ArchiveError::Damaged { .. }) => None,
                 read => Some(read?),
@@ -98,6 +97,7 @@ impl Uploader {
         let news = News { points: newest.into_iter().collect(), chunks: Vec::new() };
         let settings = String::new();
         Ok(Uploader {
+            keys: KeyKeeper::new(history.clone(), epochs.last_epoch()),
             history,
             log,
             epochs,
@@ -118,6 +118,32 @@ impl Uploader {
         }
         self.has_seen_marker = true;
         Ok(())
+    }
+
+    /// Decides whether the next objects are encrypted, and sees to it that the current secret opens all that are. Call
+    /// this after [`Uploader::check_place`], also in a round that uploads nothing.
+    ///
+    /// Below [`ENCRYPTED_ARCHIVE_FORMAT`] the next master may be unable to read them. A history that is encrypted
+    /// stays so.
+    pub async fn keep_keys(&mut self, secrets: Option<&Secrets>, version: FormatVersion) -> Result<(), ArchiveError> {
+        let has_keys = !self.history.keyring().keys.is_empty();
+        match secrets {
+            None if has_keys => Err(ArchiveError::NoSecret(self.history.folder().to_owned())),
+            Some(secrets) if has_keys || version >= ENCRYPTED_ARCHIVE_FORMAT => {
+                let is_kept = !self.is_in_doubt && self.keys.has_own_list(secrets).await?;
+                if is_kept { Ok(()) } else { self.keys.renew(secrets).await }
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Deletes the key lists that a former secret may open. The round can go on after an error.
+    pub async fn delete_replaced_keys(&mut self) -> Result<(), ArchiveError> {
+        self.keys.delete_replaced().await
+    }
+
+    pub fn encrypts(&self) -> bool {
+        self.history.keyring().writing.is_some()
     }
 
     /// Lets the next round upload again what the bucket has lost of the log. Give that round the settings.

@@ -1,67 +1,55 @@
-//! Encrypts the table of users, which has their passwords. Pure, except for its random numbers.
+//! The table of users within the settings. It has their passwords, so format 4, which encrypts nothing else, encrypts
+//! it with the shared secret.
 //!
 //! ```text
-//! 0  the table                                           without a shared secret
-//! 1  salt (16)  the table in ChaCha20-Poly1305           the key is PBKDF2-HMAC-SHA256 of the secret and the salt
+//! 0  the table                                  without a secret, or in an object that is encrypted as a whole
+//! 1  the table as `secrets` encrypts it
 //! ```
-//! Each salt gives a new key, so the nonce is zero.
 
-use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
-use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
-use std::num::NonZeroU32;
+use crate::secrets::Secrets;
 
 const PLAIN: u8 = 0;
 const ENCRYPTED: u8 = 1;
-const SALT_SIZE: usize = 16;
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(50_000).expect("not zero");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredUsers(pub(crate) Vec<u8>);
 
 impl StoredUsers {
-    pub fn new(mut table: Vec<u8>, secret: Option<&str>) -> StoredUsers {
-        let Some(secret) = secret else { return StoredUsers([&[PLAIN], &table[..]].concat()) };
-        let salt: [u8; SALT_SIZE] = rand::random();
-        key(secret, &salt).seal_in_place_append_tag(nonce(), Aad::empty(), &mut table).expect("less than 256 GiB");
-        StoredUsers([&[ENCRYPTED], &salt[..], &table].concat())
+    pub fn new(table: Vec<u8>, secrets: Option<&Secrets>) -> StoredUsers {
+        StoredUsers(match secrets {
+            None => [&[PLAIN], &table[..]].concat(),
+            Some(secrets) => [&[ENCRYPTED], &secrets.encrypt("", table)[..]].concat(),
+        })
     }
 
     /// `None` if the table is encrypted, and with none of these secrets.
-    pub fn table<'a>(&self, secrets: impl IntoIterator<Item = &'a str>) -> Option<Vec<u8>> {
-        let (&kind, rest) = self.0.split_first()?;
-        if kind == PLAIN {
-            return Some(rest.to_vec());
+    pub fn table(&self, secrets: Option<&Secrets>) -> Option<Vec<u8>> {
+        match self.0.split_first()? {
+            (&PLAIN, table) => Some(table.to_vec()),
+            (_, encrypted) => secrets?.decrypt("", encrypted),
         }
-        let (salt, encrypted) = rest.split_first_chunk::<SALT_SIZE>()?;
-        secrets.into_iter().find_map(|secret| {
-            key(secret, salt)
-                .open_in_place(nonce(), Aad::empty(), &mut encrypted.to_vec())
-                .ok()
-                .map(|table| table.to_vec())
-        })
     }
-}
-
-fn key(secret: &str, salt: &[u8; SALT_SIZE]) -> LessSafeKey {
-    let mut key = [0; 32];
-    pbkdf2::derive(PBKDF2_HMAC_SHA256, ITERATIONS, salt, secret.as_bytes(), &mut key);
-    LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key).expect("32 bytes"))
-}
-
-fn nonce() -> Nonce {
-    Nonce::assume_unique_for_key([0; 12])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::secrets;
 
     #[test]
     fn only_the_secret_reads_the_users() {
-        let stored = StoredUsers::new(b"password".to_vec(), Some("secret"));
+        let stored = StoredUsers::new(b"password".to_vec(), secrets(&["secret"]).as_ref());
         assert!(!stored.0.windows(8).any(|bytes| bytes == b"password"));
-        assert_eq!(stored.table(["new", "secret"]).as_deref(), Some(&b"password"[..]));
-        assert_eq!((stored.table(["new"]), stored.table([])), (None, None));
-        assert_eq!(StoredUsers::new(b"none".to_vec(), None).table([]).as_deref(), Some(&b"none"[..]));
+        assert_eq!(stored.table(secrets(&["new", "secret"]).as_ref()).as_deref(), Some(&b"password"[..]));
+        assert_eq!((stored.table(secrets(&["new"]).as_ref()), stored.table(None)), (None, None));
+        assert_eq!(StoredUsers::new(b"none".to_vec(), None).table(None).as_deref(), Some(&b"none"[..]));
+    }
+
+    /// These bytes were computed with another library, as format 4 describes them.
+    #[test]
+    fn the_users_of_format_4_are_read() {
+        let encrypted = b"\x7e\x8e\x17\x77\x6f\x18\xe1\xe7\x1f\xfc\xe4\xcf\x91\xb0\x4b\xac\x48\x90\xea\x70\x50";
+        let stored = StoredUsers([&b"\x01sixteen  letters"[..], encrypted].concat());
+        assert_eq!(stored.table(secrets(&["secret"]).as_ref()).as_deref(), Some(&b"users"[..]));
     }
 }

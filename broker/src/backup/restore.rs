@@ -4,7 +4,7 @@
 pub(crate) use super::target::take_over;
 
 use super::target::{EmptyTarget, Mark};
-use super::{location, tables};
+use super::{location, secrets, tables, with_secrets};
 use crate::background::flushed;
 use crate::disk::store_format;
 use crate::peers::queue_tables::from_table;
@@ -94,6 +94,9 @@ pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &Ca
         }
         say(&format!("topics, groups and offsets are those of {}", time(point.time_ms)));
     }
+    if source.history.has_read_plain() && secrets(config)?.is_some() {
+        say("some objects were not encrypted, so the secret does not prove that the set has written them");
+    }
     Mark { is_complete: true, ..source.mark() }.write(&config.root())?;
     if options.follows {
         say(&format!("standby at {}: stop it, and start the broker to take over", time(time_ms)));
@@ -139,7 +142,7 @@ async fn choose_history(config: &Config, options: &Options, mark: Option<&Mark>)
     let mut fitting = histories(config).await?;
     fitting.retain(|history| wanted.is_none_or(|id| id == history.id()));
     if let [only] = &fitting[..] {
-        return Ok(only.clone());
+        return Ok(with_secrets(only.clone(), config));
     }
     // The newest one may be that of a drill.
     bail!("choose one of the set's histories with --history: {}", list(config).await?.join("; "))

@@ -2,12 +2,11 @@
 
 use crate::peers::queue_tables::describe_store;
 use anyhow::Context;
-use archive::{Point, Settings, Snapshot, StoredUsers};
+use archive::{Point, Secrets, Settings, Snapshot, StoredUsers};
 use catalog::sync::SyncBody;
 use catalog::{Edit, Update};
 use messaging::Broker;
 use messaging::config::Config;
-use node::access::Secret;
 use node::clock::wall_ms;
 use proto::Offset;
 use store::Store;
@@ -46,37 +45,32 @@ pub(super) fn log_begin(store: &Store) -> Offset {
 }
 
 /// Reads settings, progress and the log's end in this order, because each may depend on what follows it.
-pub(super) fn snapshot(broker: &Broker, with_settings: bool) -> anyhow::Result<Snapshot> {
+pub(super) fn snapshot(broker: &Broker, with_settings: bool, users_secrets: Option<&Secrets>) -> Snapshot {
     let begin = log_begin(&broker.store);
-    let settings = with_settings.then(|| settings(broker)).transpose()?;
+    let settings = with_settings.then(|| settings(broker, users_secrets));
     let progress = broker.catalog.whole_progress(|| broker.store.confirmed_records_end());
-    Ok(Snapshot {
+    Snapshot {
         time_ms: wall_ms(),
         log: begin..progress.needs.max(begin),
         log_file_size: broker.store.log_file_size(),
         settings,
         progress: proto::json::to_vec(&progress),
-    })
+    }
 }
 
-fn settings(broker: &Broker) -> anyhow::Result<Settings> {
+fn settings(broker: &Broker, users_secrets: Option<&Secrets>) -> Settings {
     let mut tables = broker.catalog.whole_settings();
     describe_store(&broker.store, true, &mut tables);
     let users = tables.directory.take().unwrap_or_default();
-    // A set without users can be restored without its secret.
-    let secret = secret(&broker.config)?.filter(|_| *users != auth::Directory::default());
-    let users = StoredUsers::new(proto::json::to_vec(&users), secret.as_ref().map(|secret| &*secret.secret_key));
-    Ok(Settings { tables: proto::json::to_vec(&tables), users })
-}
-
-fn secret(config: &Config) -> anyhow::Result<Option<Secret>> {
-    Ok(config.access.secret(config.credentials()?))
+    // A plain archive without users can be restored without its secret.
+    let secrets = users_secrets.filter(|_| *users != auth::Directory::default());
+    Settings { tables: proto::json::to_vec(&tables), users: StoredUsers::new(proto::json::to_vec(&users), secrets) }
 }
 
 pub(super) fn decode_settings(config: &Config, stored: &Settings, with_users: bool) -> anyhow::Result<SyncBody> {
     let mut tables: SyncBody = proto::json::from_slice(&stored.tables).context("the archived settings")?;
     if with_users {
-        let users = stored.users.table(secret(config)?.iter().flat_map(Secret::accepted)).context(
+        let users = stored.users.table(super::secrets(config)?.as_ref()).context(
             "the users are encrypted with another shared secret: give the one of that time as controllerSecretKey or \
              controllerOtherSecretKey, or restore with --without-users",
         )?;

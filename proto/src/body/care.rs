@@ -66,6 +66,8 @@ pub struct ArchiveStatus {
     pub location: String,
     /// Empty until the set has chosen one.
     pub history: String,
+    /// Whether this master encrypts what it writes.
+    pub is_encrypted: bool,
     /// The first and the last moment to which the set can be restored, as far as this master knows them.
     pub oldest_ms: Option<i64>,
     pub newest_ms: Option<i64>,

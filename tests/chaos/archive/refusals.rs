@@ -8,7 +8,7 @@ use baton_tests::{Cluster, Load, TIMEOUT, wait_until};
 use std::path::{Path, PathBuf};
 
 #[track_caller]
-fn assert_refused(broker: &Node, arguments: &[&str], words: &str) {
+pub(super) fn assert_refused(broker: &Node, arguments: &[&str], words: &str) {
     let refusal = restore(broker, arguments).unwrap_err();
     assert!(refusal.contains(words), "{refusal}");
     assert!(!broker.store().exists(), "the restore has left files");

@@ -89,6 +89,7 @@ fn text(server: &Server, status: &ArchiveStatus) -> String {
     let mut lines = vec![
         ("archive", status.location.clone()),
         ("history", status.history.clone()),
+        ("encrypted", if status.is_encrypted { "yes" } else { "no" }.to_owned()),
         ("restores", span),
         ("behind", format!("{:.1} s, {} bytes", status.behind_ms as f64 / 1000.0, status.behind_bytes)),
     ];

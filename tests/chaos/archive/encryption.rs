@@ -1,0 +1,50 @@
+//! With a shared secret the archive shows nothing, and only the newest secret restores it.
+
+use super::refusals::assert_refused;
+use super::site::{history_folder, in_folder, restored, status, wait_archived};
+use super::start;
+use baton_tests::{Cluster, ClusterSpec, Load};
+use std::path::Path;
+
+/// The brokers have the secret, and demand it of nobody.
+fn with_secret(folder: &Path, secret: &str) -> ClusterSpec {
+    in_folder(folder).broker_key("controllerAccessKey=baton").broker_key(&format!("controllerSecretKey={secret}"))
+}
+
+#[test]
+fn the_archive_names_no_topic_and_the_newest_secret_restores_its_oldest_moments() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let mut cluster =
+        start(&with_secret(folder.path(), "old-secret").broker_key("controllerOtherSecretKey=new-secret"));
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(50);
+    let history = load.stop();
+    let before_change = wait_archived(&cluster).to_string();
+    assert_eq!(status(&cluster)["isEncrypted"], true);
+
+    for i in 0..cluster.brokers.len() {
+        assert!(cluster.brokers[i].stop().success());
+        cluster.brokers[i].set_keys(&["controllerSecretKey=new-secret", "controllerOtherSecretKey=old-secret"]);
+        cluster.brokers[i].start();
+        cluster.wait_whole();
+    }
+    wait_archived(&cluster);
+    drop(cluster);
+
+    for kind in ["log", "settings", "points"] {
+        for file in std::fs::read_dir(history_folder(folder.path()).join(kind)).expect("the archive").flatten() {
+            let object = std::fs::read(file.path()).expect("an object");
+            // The kill may have interrupted a put.
+            let is_encrypted = object.starts_with(b"BATON\x05") || object.is_empty();
+            assert!(is_encrypted && !String::from_utf8_lossy(&object).contains("orders"), "{file:?}");
+        }
+    }
+    for (spec, words) in [
+        (in_folder(folder.path()), "this broker has no shared secret"),
+        (with_secret(folder.path(), "old-secret"), "is encrypted with another shared secret"),
+    ] {
+        assert_refused(&Cluster::prepare(&spec).brokers[0], &[], words);
+    }
+    let copy = restored(&with_secret(folder.path(), "new-secret"), &["--until", &before_change]);
+    history.check(copy.nameserver());
+}
