@@ -44,6 +44,12 @@ pub fn signature(ext: &PackedFields, body: &[u8], secret: &str) -> String {
     STANDARD.encode(SigningKey::new(secret).mac(ext, body, &[]).finalize().into_bytes())
 }
 
+/// Compares in a time that does not depend on where the texts differ.
+pub fn is_same_secret(own: &str, given: &str) -> bool {
+    let mac = |text: &str| SigningKey::new(own).0.chain_update(text);
+    mac(own).verify(&mac(given).finalize().into_bytes()).is_ok()
+}
+
 /// A secret, prepared for many requests.
 #[derive(Clone)]
 pub struct SigningKey(Hmac<Sha1>);

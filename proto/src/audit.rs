@@ -54,7 +54,7 @@ const SHOWN: [&str; 41] = [
     "username",
 ];
 /// Fields of which the log only says that they were set.
-const HIDDEN: [&str; 2] = ["password", "secretKey"];
+const HIDDEN: [&str; 4] = ["batonNextPassword", "batonOldPassword", "password", "secretKey"];
 const HEADER: &str = "header";
 const BODY: &str = "body";
 /// The lists of objects that bodies have, each behind the place where it stands.

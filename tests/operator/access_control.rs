@@ -1,4 +1,4 @@
-//! What operators see of a closed cluster: the audit log, and changes of their own users.
+//! What operators see of a closed cluster: the audit log, and changes of users.
 
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME};
 use baton_tests::java::text;
@@ -79,4 +79,50 @@ fn a_change_of_the_own_password_succeeds_on_all_replicas() {
     for broker in &cluster.brokers {
         succeeds(&cluster, ("admin", "another"), &format!("listUser -b {}", broker.address));
     }
+}
+
+#[test]
+fn one_command_makes_a_working_user_whose_password_is_printed_only_on_demand() {
+    let cluster = start();
+    succeeds(&cluster, ADMIN, &format!("updateTopic -c {CLUSTER_NAME} -t orders"));
+    let file = cluster.folder().join("password");
+    std::fs::write(&file, "\u{feff}hush-hush\r\n").expect("written");
+    let shop = format!("-c {CLUSTER_NAME} -u shop");
+    for _ in 0..2 {
+        let create = format!("createUser {shop} --passwordFile {} --allow Topic:orders,Group:billing", file.display());
+        let ran = run(&cluster, ADMIN, &create);
+        assert!(ran.status.success() && !text(&ran).contains("note:"), "{}", text(&ran));
+    }
+    wait_until("the user sends", TIMEOUT, || sends(&cluster, "hush-hush"));
+    for line in [format!("getUser {shop}"), format!("listUser -c {CLUSTER_NAME} -o json")] {
+        let [hidden, shown] = ["", " --showPassword"].map(|it| text(&run(&cluster, ADMIN, &format!("{line}{it}"))));
+        assert!(hidden.contains("******") && !hidden.contains("hush-hush"), "{hidden}");
+        assert!(shown.contains("hush-hush"), "{shown}");
+    }
+}
+
+/// Whether both the nameserver and the master admit `shop`.
+fn sends(cluster: &Cluster, password: &str) -> bool {
+    text(&run(cluster, ("shop", password), "sendMessage -t orders -p hello")).contains("SEND_OK")
+}
+
+#[test]
+fn an_old_password_works_through_a_failover_until_it_is_dropped() {
+    let mut cluster = start();
+    let shop = format!("-c {CLUSTER_NAME} -u shop");
+    succeeds(&cluster, ADMIN, &format!("updateTopic -c {CLUSTER_NAME} -t orders"));
+    succeeds(&cluster, ADMIN, &format!("createUser {shop} -p old --allow Topic:orders"));
+    succeeds(&cluster, ADMIN, &format!("updateUser {shop} -p new --keepOldPassword"));
+    wait_until("the new password works", TIMEOUT, || sends(&cluster, "new"));
+    assert!(sends(&cluster, "old"));
+    let listed = text(&run(&cluster, ADMIN, &format!("listUser -c {CLUSTER_NAME}")));
+    assert!(listed.contains("the old password of shop works too"), "{listed}");
+
+    let (epoch, master) = (cluster.wait_whole().master_epoch, cluster.wait_master());
+    cluster.brokers[master].kill();
+    cluster.wait_master_after(epoch);
+    wait_until("both work at the new master", TIMEOUT, || sends(&cluster, "old") && sends(&cluster, "new"));
+    let at = &cluster.brokers[cluster.wait_master()].address;
+    succeeds(&cluster, ADMIN, &format!("updateUser -b {at} -u shop --dropOldPassword"));
+    assert!(sends(&cluster, "new") && !sends(&cluster, "old"));
 }

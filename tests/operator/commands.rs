@@ -65,9 +65,13 @@ fn documented() -> BTreeMap<&'static str, BTreeSet<i32>> {
 }
 
 fn command_lines(scene: &Scene) -> impl Iterator<Item = String> {
-    // RocketMQ's tool changes other brokers with this line, so the lines that both tools run do not have it.
-    let of_cluster = format!("updateBrokerConfig -c {CLUSTER_NAME} -k fileReservedTime -v 72");
-    scene.lines().into_iter().chain([of_cluster])
+    // RocketMQ's tool changes other brokers with the first line, and lacks the options of the others. So the lines that
+    // both tools run do not have them.
+    scene.lines().into_iter().chain([
+        format!("updateBrokerConfig -c {CLUSTER_NAME} -k fileReservedTime -v 72"),
+        format!("createUser -c {CLUSTER_NAME} -u shop -p old --allow Topic:orders"),
+        format!("updateUser -c {CLUSTER_NAME} -u shop -p new --keepOldPassword"),
+    ])
 }
 
 /// Prints how long each command takes:

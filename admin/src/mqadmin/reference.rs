@@ -36,6 +36,12 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
   use `/tmp/rocketmq-UID/msgbodys`.
 - A topic that is deleted and created again continues its old queue offsets, because running consumers know only these.
   It begins at 0 only if its old messages had left the commit log before.
+- `createUser` and `updateUser` read the password from `--passwordFile FILE`, or with `-` from the standard input. One
+  line end and a byte order mark are no part of it. Other users of the host can see a password in `-p`.
+- `createUser --allow Topic:orders,Group:billing` also gives the user `Pub` and `Sub` on these resources.
+- After `updateUser -p NEW --keepOldPassword` both passwords work, until `updateUser --dropOldPassword` or a `-p`
+  without the option. A third password replaces the oldest. `listUser` notes who has two. The option needs this release
+  on all replicas, and with its controllers [format version](UPGRADING.md) 5. Otherwise it changes nothing.
 
 Some commands act differently from RocketMQ's, because these lose messages or hide mistakes:
 
@@ -57,6 +63,8 @@ not tell | leave these cells empty, name the broker, and exit with 3 or 1 |
 do not delete it, and list it only if there is such a group |
 | `deleteSubGroup -c` | deletes the group's retry topic and dead letters | deletes the retry topic, and keeps \
 dead letters |
+| `listUser`, `getUser`, `getBrokerConfig`, `getNamesrvConfig`, `getControllerConfig` | print passwords | \
+print stars, unless `--showPassword` is given. Baton's servers never tell the secrets of their files |
 | `createAcl`, `updateAcl` | read `Topic:*-test` as `Topic:*`, and store impossible names | \
 Baton's brokers refuse both |
 | `deleteAcl -r` | deletes the resource from the `Custom` policy only | also deletes it from the `Default` policy |

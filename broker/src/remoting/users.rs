@@ -8,9 +8,10 @@ use auth::{Change, Refused, User, UserType};
 use messaging::Broker;
 use messaging::config::Config;
 use proto::acl::ACCESS_KEY;
-use proto::body::{AclInfo, UserInfo};
+use proto::body::{AclInfo, KNOWS_OLD_PASSWORDS, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
+use proto::release::{LOWEST_VERSION, OLD_PASSWORD_FORMAT};
 use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,38 @@ pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
     keep_initial_users(&broker.config, &change)?;
     let caller = caller(broker, command)?;
     broker.catalog.settings().directory.check(&change, caller.as_deref()).map_err(refused)?;
-    after(broker, vec![catalog::Change::Directory(change)], success())
+    check_old_password(broker, &change)?;
+    after(broker, vec![catalog::Change::Directory(change)], success().with_ext(KNOWS_OLD_PASSWORDS, true))
+}
+
+/// Refuses an old password that would not stay.
+fn check_old_password(broker: &Broker, change: &Change) -> Result<(), Frame> {
+    let (Change::CreateUser(info) | Change::UpdateUser(info)) = change else { return Ok(()) };
+    let name = info.username.as_deref().unwrap_or_default();
+    let mut next = (*broker.catalog.settings().directory).clone();
+    next.apply(change).map_err(refused)?;
+    let Some(old) = next.user(name).and_then(|it| it.old_password()) else { return Ok(()) };
+    // Only Baton's controllers name a version. Without them the tool asks each replica.
+    let version = *broker.replication.format_version().borrow();
+    if (LOWEST_VERSION..OLD_PASSWORD_FORMAT).contains(&version) {
+        let remark = format!(
+            "nothing was changed: two passwords need format version {OLD_PASSWORD_FORMAT}, because a replica of the \
+             last release would forget the old one: upgrade all, and run `mqadmin raiseFormatVersion`"
+        );
+        return Err(refuse(response::SYSTEM_ERROR, remark));
+    }
+    if is_secret(&broker.config, old) {
+        let remark = format!(
+            "the shared secret cannot stay as an old password of {name}: give the application a user of its own"
+        );
+        return Err(refuse(response::NO_PERMISSION, remark));
+    }
+    Ok(())
+}
+
+fn is_secret(config: &Config, password: &str) -> bool {
+    let secret = config.access.secret(config.credentials().unwrap_or_default());
+    secret.iter().flat_map(|it| it.accepted()).any(|it| it == password)
 }
 
 pub(super) fn is_about_users(code: i32) -> bool {
@@ -80,7 +112,10 @@ fn keep_initial_users(config: &Config, change: &Change) -> Result<(), Frame> {
     let secret = config.credentials().ok().flatten();
     if let (Change::CreateUser(user) | Change::UpdateUser(user), Some((name, secret))) = (change, &secret)
         && user.username.as_ref() == Some(name)
-        && user.password.as_ref().is_some_and(|it| !it.is_empty() && it != secret)
+        && [&user.password, &user.baton_next_password, &user.baton_old_password]
+            .into_iter()
+            .flatten()
+            .any(|it| !it.is_empty() && it != secret)
     {
         let remark = format!("the password of {name} is the shared secret: change that in all servers' files");
         return Err(refuse(response::NO_PERMISSION, remark));
@@ -141,16 +176,16 @@ fn refused(why: Refused) -> Frame {
 fn told(config: &Config, user: &User, caller: Option<&User>) -> UserInfo {
     let info = user.info();
     let sees = caller.is_none_or(|it| it.kind == UserType::Super);
-    let secret = config.access.secret(config.credentials().unwrap_or_default());
-    let is_secret = |password: &str| secret.iter().flat_map(|it| it.accepted()).any(|it| it == password);
-    UserInfo { password: info.password.filter(|it| sees && !is_secret(it)), ..info }
+    let shown = |password: Option<String>| password.filter(|it| sees && !is_secret(config, it));
+    UserInfo { password: shown(info.password), baton_old_password: shown(info.baton_old_password), ..info }
 }
 
 /// `copyUser` takes an answer without a body for a user that does not exist.
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let (name, caller) = (name_in(command)?, caller(broker, command)?);
     let settings = broker.catalog.settings();
-    Ok(settings.directory.user(&name).map_or_else(success, |it| json(&told(&broker.config, it, caller.as_deref()))))
+    let user = settings.directory.user(&name).map(|it| told(&broker.config, it, caller.as_deref()));
+    Ok(user.map_or_else(success, |it| json(&it)).with_ext(KNOWS_OLD_PASSWORDS, true))
 }
 
 pub(super) fn list(broker: &Broker, command: &Frame) -> HandledNow {

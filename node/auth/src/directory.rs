@@ -48,7 +48,8 @@ pub enum Change {
         user: UserInfo,
         acl: AclInfo,
     },
-    /// Makes the shared secret the password of the user with its name, and of all that have the `former` one.
+    /// Makes the shared secret the password of the user with its name, and of all that have the `former` one. Neither
+    /// stays an old password.
     SetSecret {
         name: String,
         secret: String,
@@ -67,7 +68,8 @@ fn user_of(subject: &str) -> Result<&str, Refused> {
 fn check_request(change: &Change) -> Result<(), Refused> {
     match change {
         Change::CreateUser(info) | Change::UpdateUser(info) => {
-            let mut lengths = info.username.iter().chain(&info.password).map(String::len);
+            let words = [&info.username, &info.password, &info.baton_next_password, &info.baton_old_password];
+            let mut lengths = words.into_iter().flatten().map(String::len);
             lengths.find(|it| *it > LONGEST_WORD).map_or(Ok(()), |it| Err(Refused::TooLong(it)))
         }
         Change::PutAcl(info) => {
@@ -115,12 +117,10 @@ impl Directory {
         self.users.get(name)
     }
 
-    /// Does nothing if there is no such user.
+    /// Keeps an old password. Does nothing if there is no such user.
     pub fn set_password(&mut self, name: &str, password: &str) {
         if let Some(user) = self.users.get_mut(name) {
-            let mut changed = User::new(name, password, user.kind);
-            changed.status = user.status;
-            *user = Arc::new(changed);
+            *user = Arc::new(user.with_passwords(password, user.old_password()));
         }
     }
 
@@ -157,11 +157,13 @@ impl Directory {
             Change::CreateUser(info) => {
                 let name = named(info)?;
                 let user = User::from_info(name, info)?;
-                // RocketMQ's tools send the same change to every replica of a set.
-                if self.user(name).is_some_and(|it| **it != user) {
-                    return Err(Refused::UserExists);
+                match self.user(name) {
+                    None => self.put(user),
+                    // RocketMQ's tools send the same change to every replica of a set. A script that runs again does
+                    // not know of an old password.
+                    Some(there) if **there == user || there.with_passwords(&there.password, None) == user => {}
+                    Some(_) => return Err(Refused::UserExists),
                 }
-                self.put(user);
             }
             Change::UpdateUser(info) => {
                 let user = self.users.get(named(info)?).ok_or(Refused::NoUser)?.updated(info)?;
@@ -179,6 +181,10 @@ impl Directory {
                 let users = self.users("").filter(|it| it.name == *name || Some(&it.password) == former.as_ref());
                 for user in users.cloned().collect::<Vec<_>>() {
                     self.set_password(&user.name, secret);
+                }
+                let is_secret = |old: &str| old == secret || Some(old) == former.as_deref();
+                for user in self.users.values_mut().filter(|it| it.old_password().is_some_and(is_secret)) {
+                    *user = Arc::new(user.with_passwords(&user.password, None));
                 }
             }
             Change::Migrate { user, acl } => {

@@ -82,7 +82,7 @@ impl Rules {
     }
 
     pub fn admit_call(&self, directory: &Directory, call: &Call<'_>) -> Result<Caller, Refusal> {
-        let signer = || authenticate(directory, &call.signature.user, |it| it.key.verify_call(call.signature));
+        let signer = || authenticate(directory, &call.signature.user, |it| it.has_signed_call(call.signature));
         self.decide(call.code, signer, |user, _| {
             call.checks.iter().try_for_each(|check| authorize(directory, user, check, call.from.to_canonical()))
         })

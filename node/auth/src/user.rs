@@ -1,7 +1,7 @@
-//! A user of access control 2.0, with the password prepared for checking signatures.
+//! A user of access control 2.0, with the passwords prepared for checking signatures.
 
 use crate::refused::Refused;
-use proto::acl::SigningKey;
+use proto::acl::{SigningKey, is_same_secret};
 use proto::body::UserInfo;
 use proto::remoting::Frame;
 use std::fmt;
@@ -42,13 +42,25 @@ pub struct User {
     pub password: String,
     pub kind: UserType,
     pub status: UserStatus,
-    pub(crate) key: SigningKey,
+    key: SigningKey,
+    /// It signs too, while applications change to `password`. The two are never equal.
+    old: Option<(String, SigningKey)>,
 }
 
 impl User {
     pub fn new(name: &str, password: &str, kind: UserType) -> User {
         let key = SigningKey::new(password);
-        User { name: name.to_owned(), password: password.to_owned(), kind, status: UserStatus::default(), key }
+        let (name, password) = (name.to_owned(), password.to_owned());
+        User { name, password, kind, status: UserStatus::default(), key, old: None }
+    }
+
+    pub fn old_password(&self) -> Option<&str> {
+        self.old.as_ref().map(|it| it.0.as_str())
+    }
+
+    pub(crate) fn with_passwords(&self, password: &str, old: Option<&str>) -> User {
+        let old = old.filter(|it| *it != password).map(|it| (it.to_owned(), SigningKey::new(it)));
+        User { status: self.status, old, ..User::new(&self.name, password, self.kind) }
     }
 
     /// Reads a new user. Words are read without regard to case.
@@ -60,7 +72,7 @@ impl User {
 
     /// This user with the fields that `info` has. Blank fields stay.
     pub(crate) fn updated(&self, info: &UserInfo) -> Result<User, Refused> {
-        let password = given(&info.password).unwrap_or(&self.password);
+        let (password, old) = self.passwords_after(info);
         let kind = match given(&info.user_type) {
             None => self.kind,
             Some(it) if it.eq_ignore_ascii_case("Super") => UserType::Super,
@@ -73,7 +85,19 @@ impl User {
             Some(it) if it.eq_ignore_ascii_case("disable") => UserStatus::Disabled,
             Some(other) => return Err(Refused::word("userStatus", other, "enable or disable")),
         };
-        Ok(User { status, ..User::new(&self.name, password, kind) })
+        Ok(User { kind, status, ..self.with_passwords(password, old) })
+    }
+
+    /// The password and the old one.
+    fn passwords_after<'a>(&'a self, info: &'a UserInfo) -> (&'a str, Option<&'a str>) {
+        match (given(&info.baton_next_password), given(&info.password)) {
+            // Tools send a change to each replica, and each passes it to the master.
+            (Some(next), _) if next == self.password => (next, self.old_password()),
+            (Some(next), _) => (next, Some(&self.password)),
+            (None, Some(password)) => (password, given(&info.baton_old_password)),
+            (None, None) if info.baton_old_password.is_some() => (&self.password, given(&info.baton_old_password)),
+            (None, None) => (&self.password, self.old_password()),
+        }
     }
 
     pub fn info(&self) -> UserInfo {
@@ -82,6 +106,8 @@ impl User {
         UserInfo {
             username: Some(self.name.clone()),
             password: Some(self.password.clone()),
+            baton_old_password: self.old_password().map(str::to_owned),
+            baton_next_password: None,
             user_type: Some(kind.to_owned()),
             user_status: Some(status.to_owned()),
         }
@@ -89,7 +115,21 @@ impl User {
 
     /// Whether this user has signed the request, with a client in any language.
     pub fn has_signed(&self, request: &Frame) -> bool {
-        has_signed(&self.key, request)
+        self.keys().any(|key| has_signed(key, request))
+    }
+
+    pub(crate) fn has_signed_call(&self, signature: &proto::grpc::Signature) -> bool {
+        self.keys().any(|key| key.verify_call(signature))
+    }
+
+    /// Whether the user is enabled, and this is one of its passwords. The time does not tell how near a guess is.
+    pub fn has_password(&self, given: &str) -> bool {
+        let old = self.old_password().unwrap_or(&self.password);
+        (is_same_secret(&self.password, given) | is_same_secret(old, given)) && self.status == UserStatus::Enabled
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &SigningKey> {
+        [&self.key].into_iter().chain(self.old.as_ref().map(|it| &it.1))
     }
 }
 
@@ -106,13 +146,14 @@ fn given(field: &Option<String>) -> Option<&str> {
 impl PartialEq for User {
     fn eq(&self, other: &User) -> bool {
         let parts = |it: &User| (it.kind, it.status);
-        self.name == other.name && self.password == other.password && parts(self) == parts(other)
+        let has_same_passwords = self.password == other.password && self.old_password() == other.old_password();
+        self.name == other.name && has_same_passwords && parts(self) == parts(other)
     }
 }
 
 impl Eq for User {}
 
-/// Leaves out the password, because settings end up in logs.
+/// Leaves out the passwords, because settings end up in logs.
 impl fmt::Debug for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({:?}, {:?})", self.name, self.kind, self.status)
@@ -150,8 +191,20 @@ mod tests {
     }
 
     #[test]
+    fn both_passwords_sign_and_log_in_unless_the_user_is_disabled() {
+        let user = User::new("ak", "x", UserType::Normal).with_passwords("new", Some("12345678"));
+        for (password, fits) in [("new", true), ("12345678", true), ("x", false), ("", false), ("1234567", false)] {
+            let mut request = Frame::request(12).with_body("body");
+            sign(&mut request, "ak", password);
+            assert_eq!((user.has_signed(&request), user.has_password(password)), (fits, fits), "{password}");
+        }
+        assert!(!User::new("ak", "pw", UserType::Normal).has_password(""));
+        assert!(!User { status: UserStatus::Disabled, ..user }.has_password("new"));
+    }
+
+    #[test]
     fn nobody_reads_a_password_in_a_log() {
-        let shown = format!("{:?}", User::new("u", "12345678", UserType::Super));
+        let shown = format!("{:?}", User::new("u", "x", UserType::Super).with_passwords("12345678", Some("old")));
         assert_eq!(shown, "u (Super, Enabled)");
     }
 }

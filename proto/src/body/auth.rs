@@ -4,11 +4,21 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// A field in the answers to AUTH_GET_USER and to changes. Brokers without it ignore Baton's fields of a [`UserInfo`].
+pub const KNOWS_OLD_PASSWORDS: &str = "batonKnowsOldPasswords";
+
 /// A user. Body of AUTH_CREATE_USER (3001) and AUTH_UPDATE_USER (3002), where an absent or blank field keeps its value.
 /// Answer to AUTH_GET_USER (3004); AUTH_LIST_USER (3005) answers a list.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserInfo {
+    /// In a change: the new password, beside which the present one stays as the old one. It is not in `password`, so
+    /// that a broker which cannot keep both changes nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baton_next_password: Option<String>,
+    /// A second password that signs too. A change drops it if this is empty, or absent beside a `password`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baton_old_password: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// `enable` or `disable`.
@@ -80,7 +90,7 @@ pub struct PlainAccessConfig {
     pub white_remote_address: Option<String>,
 }
 
-/// Leaves out the password, because requests end up in logs.
+/// Leaves out the passwords, because requests end up in logs.
 impl fmt::Debug for UserInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let UserInfo { username, user_type, user_status, .. } = self;

@@ -13,7 +13,12 @@ struct Difference {
 }
 
 /// What is meant to differ. Each entry has to show in the test.
-const DIFFERENCES: [Difference; 7] = [
+const DIFFERENCES: [Difference; 8] = [
+    Difference {
+        of: &["getUser", "listUser"],
+        why: "Baton prints passwords only with --showPassword",
+        mask: |it| it.replace("  other ", "  ******"),
+    },
     Difference {
         of: &["updateTopicList -c", "updateSubGroupList -c"],
         why: "RocketMQ prints its help after it has succeeded",

@@ -1,5 +1,6 @@
 //! The settings of brokers, nameservers and controllers, and the key-value settings that nameservers keep for clients.
 
+use super::passwords;
 use super::values::Values;
 use crate::mqadmin::command::{Action, Change, Command, request as fields};
 use crate::mqadmin::options::{Given, Opt, refused};
@@ -9,6 +10,7 @@ use crate::mqadmin::{Context, note};
 use anyhow::ensure;
 use client::{Admin, AdminOptions};
 use futures_util::future::join_all;
+use node::properties::is_secret;
 use proto::code::request;
 use proto::header::{DeleteKvConfigRequest, PutKvConfigRequest, WritePermOfBrokerRequest};
 use proto::remoting::Frame;
@@ -23,12 +25,13 @@ pub(super) const GET_OF_BROKERS: Command = Command {
     options: &[
         Opt::value("b", "brokerAddr", "get which broker").one_of_group(),
         Opt::value("c", "clusterName", "get which cluster").one_of_group(),
+        passwords::SHOW,
         super::JSON,
     ],
     action: Action::of(&[request::GET_BROKER_CONFIG], &async |context, given| {
         let page = async |server: &Server| {
             let settings = context.admin.broker_config(&server.address).await?;
-            Ok(page(&title(given, server), &server.address, &settings).and("\n".to_owned().into()))
+            Ok(page(given, &title(given, server), &server.address, &settings).and("\n".to_owned().into()))
         };
         Servers::Replicas.find(context, given).await?.show(context, page).await
     }),
@@ -37,11 +40,11 @@ pub(super) const GET_OF_BROKERS: Command = Command {
 pub(super) const GET_OF_NAMESERVERS: Command = Command {
     name: "getNamesrvConfig",
     about: "Get configs of name server.",
-    options: &[super::JSON],
+    options: &[passwords::SHOW, super::JSON],
     action: Action::of(&[request::GET_NAMESRV_CONFIG], &async |context, given| {
         let page = async |Server { address, .. }: &Server| {
             let answer = context.admin.succeed(address, Frame::request(request::GET_NAMESRV_CONFIG)).await?;
-            Ok(page(address, address, &String::from_utf8_lossy(&answer.body)))
+            Ok(page(given, address, address, &String::from_utf8_lossy(&answer.body)))
         };
         Servers::Nameservers.find(context, given).await?.show(context, page).await
     }),
@@ -50,10 +53,10 @@ pub(super) const GET_OF_NAMESERVERS: Command = Command {
 pub(super) const GET_OF_CONTROLLERS: Command = Command {
     name: "getControllerConfig",
     about: "Get controller config.",
-    options: &[CONTROLLERS, super::JSON],
+    options: &[CONTROLLERS, passwords::SHOW, super::JSON],
     action: Action::of(&[request::GET_CONTROLLER_CONFIG], &async |context, given| {
         let page = async |Server { address, .. }: &Server| {
-            Ok(page(address, address, &context.admin.controller_config(address).await?))
+            Ok(page(given, address, address, &context.admin.controller_config(address).await?))
         };
         Servers::Controllers.find(context, given).await?.show(context, page).await
     }),
@@ -265,8 +268,10 @@ fn title(given: &Given, server: &Server) -> String {
 }
 
 /// Shows `key=value` lines. Java prints the keys in the order of its hash table, Baton in the order of the answer.
-fn page(title: &str, address: &str, properties: &str) -> Page {
-    let pairs = || properties.lines().filter_map(|it| it.split_once('='));
+fn page(given: &Given, title: &str, address: &str, properties: &str) -> Page {
+    // RocketMQ's servers tell their secrets.
+    let shown = |(key, value)| (key, if is_secret(key) { passwords::shown(given, value) } else { value });
+    let pairs = || properties.lines().filter_map(|it| it.split_once('=')).map(shown);
     let rows: String = pairs().map(|(key, value)| format!("{key:<50}=  {value}\n")).collect();
     let config: Map<String, Value> = pairs().map(|(key, value)| (key.to_owned(), value.into())).collect();
     Page::of(format!("============{title}============\n{rows}"), &json!({ "address": address, "config": config }))
@@ -283,6 +288,7 @@ fn property(given: &Given) -> anyhow::Result<Frame> {
 
 fn changed(servers: &str, given: &Given, done: &[String]) -> String {
     let (key, value) = (given.required("k"), given.required("v"));
+    let value = if is_secret(key) { passwords::shown(given, value) } else { value };
     format!("update {servers} config success![{}]\n{key} : {value}\n", done.join(", "))
 }
 
@@ -294,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_configuration_is_a_table_with_a_title() {
-        let page = page("h:9878", "h:9878", "controllerType=DLedger\npeers=n0-a=b\n");
+        let page = page(&Given::default(), "h:9878", "h:9878", "controllerType=DLedger\npeers=n0-a=b\n");
         expect![[r"
             ============h:9878============
             controllerType                                    =  DLedger
@@ -303,6 +309,16 @@ mod tests {
         .assert_eq(&page.text);
         let json = r#"{"address":"h:9878","config":{"controllerType":"DLedger","peers":"n0-a=b"}}"#;
         assert_eq!(page.data[0].to_string(), json);
+    }
+
+    #[test]
+    fn a_secret_is_printed_only_on_demand() {
+        let printed = |option: &str| {
+            let given = parse(GET_OF_NAMESERVERS.options, &[option.to_owned()]).expect("options");
+            let page = page(&given, "h:1", "h:1", "initAuthenticationUser=hush\n");
+            (page.text.contains("hush"), page.data[0].to_string().contains("hush"))
+        };
+        assert_eq!(["", "--showPassword"].map(printed), [(false, false), (true, true)]);
     }
 
     #[test]

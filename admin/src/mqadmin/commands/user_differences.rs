@@ -11,7 +11,7 @@ pub(super) trait Listed {
 
 impl Listed for UserInfo {
     fn facts(&self) -> BTreeSet<(String, String)> {
-        let fact = format!("{:?}", (&self.password, &self.user_type, &self.user_status));
+        let fact = format!("{:?}", (&self.password, &self.baton_old_password, &self.user_type, &self.user_status));
         [(self.username.clone().unwrap_or_default(), fact)].into()
     }
 }

@@ -1,12 +1,13 @@
 //! Users of brokers and their access control lists (RocketMQ's ACL 2.0).
 
 use super::user_differences::{Listed, differences};
+use super::{old_password, passwords};
 use crate::mqadmin::command::{Action, Command};
-use crate::mqadmin::options::{Given, Opt};
-use crate::mqadmin::servers::{Outcome, Server, Servers};
+use crate::mqadmin::options::{Given, Opt, refused};
+use crate::mqadmin::servers::{Outcome, Partly, Server, Servers};
 use crate::mqadmin::table::{Layout, Page, cells};
 use crate::mqadmin::{Context, note};
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use client::Admin;
 use futures_util::future::join_all;
 use proto::body::{AclInfo, PolicyEntryInfo, PolicyInfo, UserInfo};
@@ -25,13 +26,28 @@ pub(super) const CREATE: Command = Command {
         Opt::value("c", "clusterName", "create user to which cluster").one_of_group(),
         Opt::value("b", "brokerAddr", "create user to which broker").one_of_group(),
         Opt::value("u", "username", "the username of user to create.").required(),
-        Opt::value("p", "password", "the password of user to create").required(),
+        Opt::value("p", "password", "the password of user to create").one_of_values(),
+        passwords::FILE,
         Opt::value("t", "userType", "the userType of user to create"),
+        Opt::value("allow", "allow", "Baton: allow Pub and Sub on these resources, such as Topic:orders,Group:billing"),
     ],
-    action: Action::of(&[request::AUTH_CREATE_USER], &async |context, given| {
-        change(context, given, &[user(request::AUTH_CREATE_USER, given)], "create user").await
-    }),
+    action: Action::of(&[request::AUTH_CREATE_USER, request::AUTH_GET_ACL, request::AUTH_CREATE_ACL], &create_user),
 };
+
+async fn create_user(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let user = UserInfo { password: passwords::read(given)?, ..user(given) };
+    let created = change(context, given, &[about_user(request::AUTH_CREATE_USER, &user)], "create user").await;
+    // A set that fails must not keep the user of the others from working.
+    let is_anywhere = created.as_ref().err().is_none_or(|it| it.is::<Partly>());
+    if !given.has("allow") || !is_anywhere {
+        return created;
+    }
+    let actions = ["Pub", "Sub"].map(str::to_owned).into();
+    let entry = PolicyEntryInfo { actions, decision: Some("Allow".to_owned()), ..PolicyEntryInfo::default() };
+    let acl = acl(&format!("User:{}", given.required("u")), list(given, "allow"), &entry);
+    let allowed = put_acl(context, given, request::AUTH_CREATE_ACL, acl, "create acl").await;
+    created.and(allowed.context("the user is there, but may lack its rights, so run this again"))
+}
 
 pub(super) const UPDATE: Command = Command {
     name: "updateUser",
@@ -41,13 +57,26 @@ pub(super) const UPDATE: Command = Command {
         Opt::value("b", "brokerAddr", "update user to which broker").one_of_group(),
         Opt::value("u", "username", "the username of user to update.").required(),
         Opt::value("p", "password", "the password of user to update").one_of_values(),
+        passwords::FILE,
+        old_password::KEEP,
+        old_password::DROP,
         Opt::value("t", "userType", "the userType of user to update").one_of_values(),
         Opt::value("s", "userStatus", "the userStatus of user to update").one_of_values(),
     ],
-    action: Action::of(&[request::AUTH_UPDATE_USER], &async |context, given| {
-        change(context, given, &[user(request::AUTH_UPDATE_USER, given)], "update user").await
-    }),
+    action: Action::of(&[request::AUTH_GET_USER, request::AUTH_UPDATE_USER], &update_user),
 };
+
+async fn update_user(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let password = passwords::read(given)?;
+    let user = if given.has(old_password::KEEP.short) {
+        ensure!(password.is_some(), refused("--keepOldPassword needs the new password in -p or --passwordFile"));
+        old_password::check_replicas(context, given).await?;
+        UserInfo { baton_next_password: password, ..user(given) }
+    } else {
+        UserInfo { password, baton_old_password: given.has(old_password::DROP.short).then(String::new), ..user(given) }
+    };
+    change(context, given, &[about_user(request::AUTH_UPDATE_USER, &user)], "update user").await
+}
 
 pub(super) const DELETE: Command = Command {
     name: "deleteUser",
@@ -76,13 +105,14 @@ pub(super) const GET: Command = Command {
         Opt::value("b", "brokerAddr", "get user for which broker").one_of_group(),
         Opt::value("c", "clusterName", "get user for specified cluster").one_of_group(),
         Opt::value("u", "username", "the username of user to get"),
+        passwords::SHOW,
         super::JSON,
     ],
     action: Action::of(&[request::AUTH_GET_USER], &async |context, given| {
         let name = given.needed("u")?;
         let show = |found: Option<(String, UserInfo)>| {
             let (_, user) = found.with_context(|| format!("there is no user {name}; names are case-sensitive"))?;
-            context.show(users(&[user]))
+            show_users(context, given, &[user])
         };
         show_first(context, given, &get_user(name), show).await
     }),
@@ -95,12 +125,13 @@ pub(super) const LIST: Command = Command {
         Opt::value("b", "brokerAddr", "list user for which broker").one_of_group(),
         Opt::value("c", "clusterName", "list user for specified cluster").one_of_group(),
         Opt::value("f", "filter", "the filter to list users"),
+        passwords::SHOW,
         super::JSON,
     ],
     action: Action::of(&[request::AUTH_LIST_USER], &async |context, given| {
         let show = |found: Option<(String, Vec<UserInfo>)>| {
             let (address, list) = found.unwrap_or_default();
-            context.show(users(&list))?;
+            show_users(context, given, &list)?;
             if given.has("c") { context.show(format!("get user from {address} success.\n")) } else { Ok(()) }
         };
         show_first(context, given, &list_users(given.get("f")), show).await
@@ -134,28 +165,30 @@ pub(super) const CREATE_ACL: Command = Command {
         Opt::value("d", "decision", "the decision of acl to create").required(),
     ],
     action: Action::of(&[request::AUTH_GET_ACL, request::AUTH_CREATE_ACL], &async |context, given| {
-        put_acl(context, given, request::AUTH_CREATE_ACL, "create acl").await
+        put_acl(context, given, request::AUTH_CREATE_ACL, acl_in(given), "create acl").await
     }),
 };
 
 /// Brokers replace the entry that a resource has. An operator who adds an action would lose the others, or the
 /// addresses, unawares.
-async fn put_acl(context: &Context, given: &Given, code: i32, what: &'static str) -> anyhow::Result<()> {
-    let subject = given.required("s");
+async fn put_acl(context: &Context, given: &Given, code: i32, acl: AclInfo, what: &str) -> anyhow::Result<()> {
+    let subject = acl.subject.as_deref().unwrap_or_default();
     // A user may have the right to create entries, and none to read them.
     let (before, _unread) = ask_masters::<AclInfo>(context, given, &get_acl(subject)).await?;
-    change(context, given, &[acl(code, given)], what).await?;
+    change(context, given, &[with(code, &AclRequest { subject: acl.subject.clone() }, &acl)], what).await?;
     let policies = before.iter().flat_map(|it| &it.1.policies);
     let entries = policies.filter(|it| it.policy_type.as_deref() != Some("Default")).flat_map(|it| &it.entries);
     let replaced = |it: &PolicyEntryInfo| {
         let resource = it.resource.as_deref()?;
-        let is_named = given.required("r").split(',').any(|named| is_same(resource, named.trim()));
+        let mut put = acl.policies.iter().flat_map(|policy| &policy.entries);
+        let is_replaced = put.any(|new| new != it && new.resource.iter().any(|named| is_same(resource, named)));
         let from = if it.source_ips.is_empty() { String::new() } else { format!(" from {}", it.source_ips.join(",")) };
         let decision = it.decision.as_deref().unwrap_or("?");
-        is_named.then(|| format!("{decision} {} on {resource}{from}", it.actions.join(",")))
+        is_replaced.then(|| format!("{decision} {} on {resource}{from}", it.actions.join(",")))
     };
     for old in entries.filter_map(replaced).collect::<BTreeSet<_>>() {
-        let advice = "name all its actions in -a, and its addresses in -i; without -i it is for every address";
+        let advice =
+            "name all its actions in -a of `updateAcl`, and its addresses in -i; without -i it is for every address";
         note(&format!("replaces {old}; {subject} has one entry for each resource, so {advice}"));
     }
     Ok(())
@@ -174,7 +207,7 @@ pub(super) const UPDATE_ACL: Command = Command {
         Opt::value("i", "sourceIp", "the sourceIps of acl to update"),
     ],
     action: Action::of(&[request::AUTH_GET_ACL, request::AUTH_UPDATE_ACL], &async |context, given| {
-        put_acl(context, given, request::AUTH_UPDATE_ACL, "update acl").await
+        put_acl(context, given, request::AUTH_UPDATE_ACL, acl_in(given), "update acl").await
     }),
 };
 
@@ -292,7 +325,7 @@ async fn change(context: &Context, given: &Given, requests: &[Frame], what: &str
         for request in requests {
             match context.admin.succeed(address, request.clone()).await {
                 Err(error) if may_refuse && error.code() == Some(response::NO_PERMISSION) => {}
-                answer => drop(answer?),
+                answer => old_password::check_answer(address, request, &answer?)?,
             }
         }
         changed_sets.borrow_mut().insert(broker_set.clone());
@@ -301,33 +334,38 @@ async fn change(context: &Context, given: &Given, requests: &[Frame], what: &str
     Servers::Replicas.find(context, given).await?.each(change).await?.result()
 }
 
-fn user(code: i32, given: &Given) -> Frame {
-    let [username, password, user_type, user_status] = ["u", "p", "t", "s"].map(|it| given.get(it).map(str::to_owned));
-    let header = UserRequest { username: username.clone() };
-    with(code, &header, &UserInfo { username, password, user_type, user_status })
+/// Without a password.
+fn user(given: &Given) -> UserInfo {
+    let [username, user_type, user_status] = ["u", "t", "s"].map(|it| given.get(it).map(str::to_owned));
+    UserInfo { username, user_type, user_status, ..UserInfo::default() }
 }
 
-/// Reads lists with commas. Each resource gets an entry of its own.
-fn acl(code: i32, given: &Given) -> Frame {
-    let list = |option: &str| -> Vec<String> {
-        given.get(option).into_iter().flat_map(|it| it.split(',')).map(|it| it.trim().to_owned()).collect()
-    };
-    let entry = |resource| PolicyEntryInfo {
-        resource: Some(resource),
-        actions: list("a"),
-        source_ips: list("i"),
-        decision: given.get("d").map(str::to_owned),
-    };
-    let policy = PolicyInfo { policy_type: None, entries: list("r").into_iter().map(entry).collect() };
-    let subject = Some(given.required("s").to_owned());
-    with(code, &AclRequest { subject: subject.clone() }, &AclInfo { subject, policies: vec![policy] })
+fn about_user(code: i32, user: &UserInfo) -> Frame {
+    with(code, &UserRequest { username: user.username.clone() }, user)
+}
+
+fn acl_in(given: &Given) -> AclInfo {
+    let decision = given.get("d").map(str::to_owned);
+    let entry = PolicyEntryInfo { resource: None, actions: list(given, "a"), source_ips: list(given, "i"), decision };
+    acl(given.required("s"), list(given, "r"), &entry)
+}
+
+/// Each resource gets a copy of the entry.
+fn acl(subject: &str, resources: Vec<String>, entry: &PolicyEntryInfo) -> AclInfo {
+    let entries = resources.into_iter().map(|it| PolicyEntryInfo { resource: Some(it), ..entry.clone() }).collect();
+    AclInfo { subject: Some(subject.to_owned()), policies: vec![PolicyInfo { policy_type: None, entries }] }
+}
+
+/// Reads a list with commas.
+fn list(given: &Given, option: &str) -> Vec<String> {
+    given.get(option).into_iter().flat_map(|it| it.split(',')).map(|it| it.trim().to_owned()).collect()
 }
 
 fn with(code: i32, header: &impl proto::header::PackedHeader, body: &impl Serialize) -> Frame {
     Frame::request(code).with_header(header).with_body(proto::json::to_vec(body))
 }
 
-fn get_user(name: &str) -> Frame {
+pub(super) fn get_user(name: &str) -> Frame {
     Frame::request(request::AUTH_GET_USER).with_header(&UserRequest { username: Some(name.to_owned()) })
 }
 
@@ -388,8 +426,14 @@ async fn show_first<T: DeserializeOwned + Listed>(
 const USERS: Layout =
     Layout::new(&["#UserName", "#Password", "#UserType", "#UserStatus"], "%-16s  %-22s  %-22s  %-22s");
 
-fn users(users: &[UserInfo]) -> Page {
-    USERS.page(users.iter().map(|it| cells![it.username, it.password, it.user_type, it.user_status]))
+fn show_users(context: &Context, given: &Given, users: &[UserInfo]) -> anyhow::Result<()> {
+    let row = |user: &UserInfo| {
+        let password = user.password.as_deref().map(|it| passwords::shown(given, it));
+        cells![user.username, password, user.user_type, user.user_status]
+    };
+    context.show(USERS.page(users.iter().map(row)))?;
+    old_password::note_users(users);
+    Ok(())
 }
 
 const ACLS: Layout = Layout::new(
@@ -424,10 +468,11 @@ async fn copy_users(context: &Context, given: &Given) -> anyhow::Result<()> {
             continue;
         }
         let code = if is_there { request::AUTH_UPDATE_USER } else { request::AUTH_CREATE_USER };
-        admin.succeed(target, with(code, &UserRequest { username: Some(name.clone()) }, &user)).await?;
+        let request = about_user(code, &user);
+        old_password::check_answer(target, &request, &admin.succeed(target, request.clone()).await?)?;
         context.show(format!("copy user of {name} from {source} to {target} success.\n"))?;
     }
-    anyhow::ensure!(
+    ensure!(
         withheld.is_empty(),
         "all users are copied except {}: {source} tells passwords only to super users, and the shared secret to \
          nobody. Use `createUser`",

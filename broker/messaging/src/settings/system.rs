@@ -33,7 +33,7 @@ fn system_settings(config: &Config) -> Result<Vec<Change>, FileError> {
     let users = config.init_users().unwrap_or_default().into_iter().map(|(username, password)| {
         let user_type = Some("Super".to_owned());
         let (username, password) = (Some(username), Some(password));
-        Change::Directory(auth::Change::CreateUser(UserInfo { username, password, user_type, user_status: None }))
+        Change::Directory(auth::Change::CreateUser(UserInfo { username, password, user_type, ..UserInfo::default() }))
     });
     // Otherwise a replaced secret would remain the password of a super user.
     let secret = config.access.secret(config.credentials().unwrap_or_default());

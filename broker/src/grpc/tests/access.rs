@@ -20,6 +20,10 @@ async fn a_user_does_what_its_policies_allow_and_a_stranger_nothing() {
         Code::Unauthorized.because("username cannot be null.")
     );
     assert_eq!(status(&guesser, "SendMessage", &request).await, Code::Unauthorized.because("check signature failed."));
+    succeed(&broker, user(request::AUTH_UPDATE_USER, "u", r#"{"batonNextPassword":"next"}"#)).await;
+    for client in [&producer, &with_password("next").await] {
+        assert_eq!(status(client, "SendMessage", &request).await, Status::ok());
+    }
 
     assert_eq!(status(&producer, "ReceiveMessage", &from("T")).await.code(), Code::Unauthorized);
     // These requests begin with the same fields.

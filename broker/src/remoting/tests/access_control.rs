@@ -96,6 +96,31 @@ async fn users_do_what_their_policies_allow_and_strangers_nothing() {
     broker.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_password_survives_a_restart_and_is_hidden_like_the_password() {
+    let broker = Fixture::start_with(with_users).await;
+    let keep = |name| user(request::AUTH_UPDATE_USER, name, r#"{"batonNextPassword":"new-pw"}"#);
+    let reader = policies("User:u", "Cluster:DefaultCluster");
+    let reader = Frame { body: String::from_utf8_lossy(&reader.body).replace("Pub", "Get").into(), ..reader };
+    let twin = user(request::AUTH_CREATE_USER, "twin", r#"{"password":"inner-secret"}"#);
+    for change in [user(request::AUTH_CREATE_USER, "u", r#"{"password":"old-pw"}"#), reader, keep("u"), twin] {
+        assert_eq!(ask(&broker.client, &broker, change).await.0, response::SUCCESS);
+    }
+    for name in ["inner", "twin"] {
+        let (code, why) = ask(&broker.client, &broker, keep(name)).await;
+        assert!(code == response::NO_PERMISSION && why.contains("shared secret"), "{name}: {why}");
+    }
+    let broker = Fixture::start_on(broker.stop().await, with_users).await;
+    for password in ["old-pw", "new-pw"] {
+        let (code, listed) = ask(&client("u", password), &broker, Frame::request(request::AUTH_LIST_USER)).await;
+        assert!(code == response::SUCCESS && !listed.contains("-pw"), "{password}: {listed}");
+    }
+    // Nameservers ask like this.
+    let listed = ask(&broker.client, &broker, Frame::request(request::AUTH_LIST_USER)).await.1;
+    assert!(listed.contains(r#""batonOldPassword":"old-pw""#), "{listed}");
+    broker.stop().await;
+}
+
 /// A broker without replicas has no secret with which anybody could prove to be one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_copies_the_users_of_a_single_broker() {

@@ -5,7 +5,7 @@ use proto::body::{PolicyEntryInfo, PolicyInfo};
 
 fn user(name: &str, password: &str, kind: &str) -> UserInfo {
     let text = |it: &str| Some(it.to_owned()).filter(|it| !it.is_empty());
-    UserInfo { username: text(name), password: text(password), user_type: text(kind), user_status: None }
+    UserInfo { username: text(name), password: text(password), user_type: text(kind), ..UserInfo::default() }
 }
 
 fn policies(subject: &str, resource: &str) -> AclInfo {
@@ -147,10 +147,55 @@ fn a_list_changes_entry_by_entry_and_survives_its_file() {
     assert_eq!(directory.acl_info("User:u"), Err(Refused::NoSubject));
 }
 
+fn keeping_old(password: &str) -> Change {
+    Change::UpdateUser(UserInfo { baton_next_password: Some(password.into()), ..user("u", "", "") })
+}
+
+#[test]
+fn an_old_password_stays_until_it_is_dropped_and_each_change_can_be_repeated() {
+    let mut directory = directory();
+    let drop_old = Change::UpdateUser(UserInfo { baton_old_password: Some(String::new()), ..user("u", "", "") });
+    for (change, password, old) in [
+        (keeping_old("p"), "p", None),
+        (keeping_old("q"), "q", Some("p")),
+        (Change::CreateUser(user("u", "q", "")), "q", Some("p")),
+        (Change::UpdateUser(user("u", "", "Super")), "q", Some("p")),
+        (keeping_old("p"), "p", Some("q")),
+        (keeping_old("s"), "s", Some("p")),
+        (drop_old, "s", None),
+        (keeping_old("t"), "t", Some("s")),
+        (Change::UpdateUser(user("u", "v", "")), "v", None),
+        (keeping_old("w"), "w", Some("v")),
+        (Change::UpdateUser(user("u", "w", "")), "w", None),
+    ] {
+        for _ in 0..2 {
+            directory.apply(&change).expect("a change");
+            let stored: Directory = proto::json::from_slice(&proto::json::to_vec(&directory)).expect("its file");
+            let user = stored.user("u").expect("a user");
+            assert_eq!((user.password.as_str(), user.old_password()), (password, old));
+        }
+    }
+}
+
+#[test]
+fn an_old_password_reaches_the_readers_of_a_list_and_is_never_the_shared_secret() {
+    let mut directory = directory();
+    directory.apply(&keeping_old("q")).expect("a change");
+    let listed = Directory::listed(directory.users("").map(|it| it.info()).collect(), Vec::new(), None);
+    assert!(listed.expect("a list").user("u").expect("a user").has_password("p"));
+    for (secret, former, stays) in [("q", None, true), ("p", None, false), ("x", Some("p".to_owned()), false)] {
+        let mut directory = directory.clone();
+        directory.apply(&Change::SetSecret { name: "root".into(), secret: secret.into(), former }).expect("a change");
+        assert_eq!(directory.user("u").expect("a user").has_password("p"), stays, "{secret}");
+    }
+}
+
 #[test]
 fn names_and_passwords_are_short() {
     let long = "x".repeat(LONGEST_WORD + 1);
-    for change in [Change::CreateUser(user(&long, "p", "")), Change::UpdateUser(user("u", &long, ""))] {
+    for change in
+        [Change::CreateUser(user(&long, "p", "")), Change::UpdateUser(user("u", &long, "")), keeping_old(&long)]
+    {
         assert_eq!(directory().check(&change, None), Err(Refused::TooLong(long.len())));
     }
 }

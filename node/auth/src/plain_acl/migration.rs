@@ -11,7 +11,7 @@ pub(super) fn user(account: &PlainAccessConfig) -> Change {
         username: Some(account.access_key.clone()),
         password: Some(account.secret_key.clone()),
         user_type: Some(if account.admin { "Super" } else { "Normal" }.to_owned()),
-        user_status: None,
+        ..UserInfo::default()
     };
     let (mut custom, mut default) = (Vec::new(), Vec::new());
     let kinds = [

@@ -11,7 +11,8 @@ fn directory(acl: &str) -> Directory {
     for (name, kind, status) in [("root", "Super", "enable"), ("u", "Normal", "enable"), ("off", "normal", "DISABLE")] {
         let text = |it: &str| Some(it.to_owned());
         let (username, password) = (text(name), text("12345678"));
-        let info = UserInfo { username, password, user_type: text(kind), user_status: text(status) };
+        let info =
+            UserInfo { username, password, user_type: text(kind), user_status: text(status), ..UserInfo::default() };
         directory.apply(&Change::CreateUser(info)).expect("a user");
     }
     let acl: AclInfo = proto::json::from_slice(acl.as_bytes()).expect("an access control list");
