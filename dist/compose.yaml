@@ -6,6 +6,7 @@
 #   tools      127.0.0.1:9876;127.0.0.1:9866;127.0.0.1:9856   namesrv0:9876;namesrv1:9876;namesrv2:9876
 #   console    http://127.0.0.1:9876/
 #
+# The servers trust this network, and so ask nobody for a password. That is why only 127.0.0.1 has their ports.
 # BATON_NETWORK has the first three numbers of the containers' addresses. Docker gives no other project the default.
 name: baton
 

@@ -15,6 +15,7 @@ mkdir -m 1777 "$root/tmp"
 
 stage_home "$home/rocketmq-$rocketmq"
 install dist/image/entrypoint.sh "$home/rocketmq-$rocketmq/bin/docker-entrypoint.sh"
+install dist/image/own-networks.sh "$home/rocketmq-$rocketmq/lib"
 # People mount broker.conf into the folder of the release that they had, and name it as ../conf/broker.conf.
 for earlier in $(seq -f 4.9.%g 0 8) 5.0.0 $(seq -f 5.1.%g 0 4) 5.2.0 $(seq -f 5.3.%g 0 4) 5.4.0; do
     ln -s "rocketmq-$rocketmq" "$home/rocketmq-$earlier"

@@ -9,6 +9,15 @@ home=${self%/*/*}
 [ -L "$0" ] || [ ! -x "$(dirname "$0")/../lib/$name" ] || home=$(CDPATH='' cd "$(dirname "$0")" && pwd)/..
 export ROCKETMQ_HOME="${ROCKETMQ_HOME:-$home}"
 
+# Only the image has this script. Its entry point would not do, because Compose files often replace that.
+case $name:${1-} in baton:dev | mqbroker:* | mqcontroller:* | mqnamesrv:* | mqproxy:*)
+    if [ -z "${BATON_TRUSTED_NETWORKS+set}" ] && [ -x "$home/lib/own-networks.sh" ]; then
+        networks=$("$home/lib/own-networks.sh")
+        [ -z "$networks" ] || export BATON_TRUSTED_NETWORKS="$networks"
+    fi
+    ;;
+esac
+
 case $name in baton | mqadmin | mqbench) exec "$home/lib/$name" "$@" ;; esac
 
 logs=${HOME:-$home}/logs/rocketmqlogs

@@ -1,5 +1,7 @@
 """The image, with the commands that people have for apache/rocketmq."""
 
+import re
+
 from containers import IMAGE, STORE, Container, Engine
 from harness import TIMEOUT, IsolatedTest, assert_port_outlives_broker, get, package, run, wait
 from network import Network
@@ -28,6 +30,20 @@ class Image(IsolatedTest):
         Container(self.engine, "neighbour", "baton", "tail", "-n", "dev:9876", "orders").wait_for("hello")
         self.run_python_example(f"127.0.0.1:{self.network.publish(dev.host, 8081)}")
         self.assertEqual(dev.stop(), 0)
+
+    def test_it_trusts_a_network_only_if_that_is_the_containers_own(self) -> None:
+        def trusted(host: str | None = None, **env: str) -> list[str]:
+            printer = Container(self.engine, "printer", "-p", entrypoint=["mqnamesrv"], env=env, host=host)
+            self.assertEqual(printer.process.wait(TIMEOUT), 0, printer.log())
+            return re.findall("(?m)^trustedNetworks=(.+)", printer.log())
+
+        self.assertEqual(trusted(), ["10.88.0.0/24"])
+        self.assertEqual(trusted(BATON_TRUSTED_NETWORKS="10.1.0.0/16"), ["10.1.0.0/16"])
+        self.assertEqual(trusted(BATON_TRUSTED_NETWORKS=""), [])
+        self.assertEqual(trusted(KUBERNETES_SERVICE_HOST="10.96.0.1"), [])
+        with_engine = self.network.add_host()
+        run("ip", "-netns", with_engine, "link", "add", "name", "docker0", "up", "type", "bridge")
+        self.assertEqual(trusted(with_engine), [])
 
     def test_it_has_authorities_for_a_bucket_with_https(self) -> None:
         dev = Container(self.engine, "dev")
