@@ -4,7 +4,7 @@
 _baton() {
     local help words word
     help=$("$1" --help 2>/dev/null)
-    words=$(sed -En 's/^ {2,3}([a-z][A-Za-z]*)  .*/\1/p' <<<"$help")
+    words=$(sed -En 's/^ {2,3}([a-z][A-Za-z-]*)  .*/\1/p' <<<"$help")
     for word in "${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
         if [[ -n $word ]] && grep -qxFe "$word" <<<"$words"; then
             help=$("$1" help "$word" 2>/dev/null) words=

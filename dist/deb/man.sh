@@ -28,10 +28,10 @@ $name \\- $about
 .SH DESCRIPTION
 EOF
 printf '%s\n' "$help" | roff
-for command in $(printf '%s\n' "$help" | sed -En '/^ *help /d; s/^ {2,3}([a-z][A-Za-z]*)  .*/\1/p'); do
+for command in $(printf '%s\n' "$help" | sed -En '/^ *help /d; s/^ {2,3}([a-z][A-Za-z-]*)  .*/\1/p'); do
     # mqadmin has no help for the commands of features that Baton lacks.
     text=$(env -i "$1" help "$command" 2>/dev/null) || continue
-    echo ".SS $name $command"
+    echo ".SS $name $command" | sed 's/-/\\-/g'
     printf '%s\n' "$text" | roff
 done
 printf '.SH SEE ALSO\n/usr/share/doc/baton/README.md\n'

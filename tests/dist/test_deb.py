@@ -66,7 +66,7 @@ class Deb(IsolatedTest):
         wait("the message", lambda: "hello" in self.type("baton tail orders --no-follow || true"))
 
         self.type("dpkg --install baton.deb; grep -x fileReservedTime=7 /etc/baton/broker.conf")
-        self.assertEqual(self.type("stat -c '%U %a' /etc/baton"), "baton 750\n")
+        self.assertEqual(self.type("stat -c '%U %a' /etc/baton /etc/baton/namesrv.conf"), "baton 755\nbaton 600\n")
         for server in servers:
             server.terminate()
             self.assertEqual(server.wait(TIMEOUT), 0)
@@ -74,11 +74,40 @@ class Deb(IsolatedTest):
         self.type("dpkg --purge baton; test ! -e /etc/baton; test -d /var/lib/baton/broker/commitlog")
         self.assertEqual(self.type("find /etc/systemd /usr/bin -name 'mqbroker*'"), "")
 
+    def test_an_upgrade_asks_who_gets_in_unless_a_file_says_it(self) -> None:
+        self.install()
+        # If the package's own files had the key, an upgraded server would start, and cut off its clients.
+        self.assertIn("add trustedNetworks", self.type("dpkg --install baton.deb 2>&1"))
+        self.type("echo trustedNetworks= >>/etc/baton/broker.conf")
+        self.assertNotIn("trustedNetworks", self.type("dpkg --install baton.deb 2>&1"))
+
+    def test_the_units_run_what_init_writes_and_a_purge_leaves_only_the_secret(self) -> None:
+        self.install()
+        self.type("ip address add 10.0.0.1/32 dev lo")
+        self.addCleanup(run, "ip", "address", "delete", "10.0.0.1/32", "dev", "lo")
+        systemctl = self.root / "usr/sbin/systemctl"
+        systemctl.write_text('#!/bin/sh\necho "$@" >>/systemctl.log\n')
+        systemctl.chmod(0o755)
+        (self.root / "run/systemd/system").mkdir(parents=True)
+        self.addCleanup(run, "rm", "-r", "/run/systemd")
+        self.type("baton init --hosts 10.0.0.1,10.0.0.2,10.0.0.3; grep 'enable --now mqnamesrv mqbroker' systemctl.log")
+        self.type("setpriv --reuid nobody test -r /etc/baton/ca.pem -a ! -r /etc/baton/secret")
+        self.type("setpriv --reuid baton sh -ec 'cd /etc/baton; cp -p secret next; mv next secret'")
+        servers = [self.start_unit("mqbroker.service"), self.start_unit("mqnamesrv.service")]
+        for port in (9876, 10911):
+            wait(f"port {port}", get, f"https://10.0.0.1:{port}/health/live")
+        for server in servers:
+            server.kill()
+        self.assertEqual(self.type("dpkg --purge baton >/dev/null; ls /etc/baton"), "secret\n")
+
     def test_man_pages_and_completion(self) -> None:
         self.install()
         for page, option in {"baton": "--no-follow", "mqbroker": "--supervised", "mqadmin": "--writeQueueNums"}.items():
             self.assertIn(option, self.type(f"man {page}"))
+        self.assertRegex(self.type("man baton"), "(?s)baton init.*--hosts.*baton rotate-secret")
         completions = {
+            "baton rot": "rotate-secret",
+            "baton init --hosts": "--hosts",
             "baton ta": "tail",
             "baton tail orders --no": "--no-follow",
             "mqbroker --sup": "--supervised",
