@@ -7,6 +7,9 @@
 #         - targets: ['10.0.0.1:9878', '10.0.0.1:9876', '10.0.0.1:10911']   # each controller, nameserver, broker and proxy
 #           labels: {baton_cluster: shop}                                    # needed if Prometheus watches several clusters
 #
+# The servers need Prometheus' address in their `trustedNetworks`. If they demand TLS, as after `baton init`, the job also
+# needs `scheme: https` and `tls_config: {ca_file: ca.pem}`.
+#
 # Each rule keeps clusters apart by `baton_cluster`, which the Helm chart sets by itself. The servers' own label `cluster`
 # would not do: controllers and nameservers have none, and many clusters are called DefaultCluster.
 #
@@ -123,6 +126,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer: its process is down or hangs, or the network is cut."
           action: Start it again; its log says why it ended. docs/LOST-DISK.md has the steps for a machine that is lost.
+
+      - alert: BatonCertificateExpires
+        expr: baton_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within 14 days, or has expired. Clients that verify it then cannot connect."
+          action: "`mqadmin doctor` names the server. Replace the certificate or the authority as docs/SECURITY.md says."
 
       - alert: BatonProxyWithoutMaster
         expr: baton_proxy_reaches_master == 0

@@ -210,3 +210,13 @@ tests:
       - {expr: 'count(ALERTS{alertname="BatonConsumerBehind", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonConsumersDisagree", alertstate="firing"})', eval_time: 25m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonTableTooLarge", alertstate="firing"})', eval_time: 70m, exp_samples: [{value: 1}]}
+
+  - name: one certificate has 14 days and five minutes left, one has a year, and one has expired
+    interval: 1m
+    input_series:
+      - {series: 'baton_certificate_expiry_timestamp_seconds{instance="soon"}', values: '1209900x10'}
+      - {series: 'baton_certificate_expiry_timestamp_seconds{instance="later"}', values: '31536000x10'}
+      - {series: 'baton_certificate_expiry_timestamp_seconds{instance="expired"}', values: '1x10'}
+    promql_expr_test:
+      - {expr: 'count by (instance) (ALERTS{alertname="BatonCertificateExpires", alertstate="firing"})', eval_time: 5m, exp_samples: [{labels: '{instance="expired"}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonCertificateExpires", alertstate="firing"})', eval_time: 6m, exp_samples: [{value: 2}]}

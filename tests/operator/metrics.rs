@@ -6,7 +6,8 @@ use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_until};
 use std::collections::BTreeSet;
 
 /// Metrics that appear only after an event that does not happen in this test.
-const RARE: [&str; 11] = [
+const RARE: [&str; 12] = [
+    "baton_certificate_expiry_timestamp_seconds",
     "baton_unread_kept_bytes",
     "baton_raft_staleness_seconds",
     "baton_unclean_elections_total",
@@ -102,8 +103,8 @@ fn what_is_printed_is_documented_and_what_is_documented_is_printed() {
     let proxy = Mqproxy::start(&cluster, &[]);
     let all = [leader.as_str(), new_master, cluster.nameserver(), &proxy.remoting];
     let without = |it: &String| !all.iter().any(|at| sample(at, &format!("{it}{{")).is_some());
-    // This gauge names a group, and its alert takes no increase.
-    let is_needed = |it: &String| it != "baton_unread_kept_bytes";
+    // These gauges need a group or a certificate, and their alerts take no increase.
+    let is_needed = |it: &String| it != "baton_unread_kept_bytes" && it != "baton_certificate_expiry_timestamp_seconds";
     let missing: Vec<_> = alerted_on().into_iter().filter(is_needed).filter(without).collect();
     assert!(alerted_on().len() > 12 && missing.is_empty(), "no sample of {missing:?}");
 
