@@ -28,9 +28,9 @@ class Engine:
         self.env = dict(it.split("=", 1) for it in self.config["Env"])
         (self.root / "etc/resolv.conf").write_text(f"nameserver {network.gateway}\n")
 
-    def on_host(self, program: str, *arguments: str, status: int | None = 0) -> str:
+    def on_host(self, program: str, *arguments: str, status: int | None = 0, **env: Path) -> str:
         """Runs a program of the image outside of any container."""
-        return run(f"{self.root}{self.env['ROCKETMQ_HOME']}/lib/{program}", *arguments, status=status, env={})
+        return run(f"{self.root}{self.env['ROCKETMQ_HOME']}/lib/{program}", *arguments, status=status, env=env)
 
     def volume(self, name: str, target: str) -> Path:
         """A named volume begins as a copy of the image's folder, with its owner."""

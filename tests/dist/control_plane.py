@@ -1,5 +1,6 @@
 """A real etcd, API server and controller manager on 127.0.0.1."""
 
+import base64
 import json
 import os
 from contextlib import closing, suppress
@@ -66,6 +67,10 @@ class ControlPlane:
     def find(self, path: str) -> Any:
         with suppress(OSError, ApiError):
             return self.call("GET", path)
+
+    def secret(self, name: str) -> dict[str, str]:
+        data = self.call("GET", f"{CORE}/secrets/{name}")["data"]
+        return {key: base64.b64decode(it).decode() for key, it in data.items()}
 
     def endpoint_slices(self) -> Any:
         return self.call("GET", "/apis/discovery.k8s.io/v1/namespaces/mq/endpointslices")["items"]

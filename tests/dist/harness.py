@@ -1,5 +1,6 @@
 """Runs commands and waits for conditions."""
 
+import base64
 import os
 import shutil
 import signal
@@ -83,13 +84,14 @@ def wait(what: str, condition: Callable[..., T | None], *arguments: object) -> T
     return found
 
 
-def get(url: str, timeout: float = 5) -> str | None:
-    """The body of an answer with status 200."""
+def get(url: str, timeout: float = 5, login: str = "", tls: ssl.SSLContext = ANY_CERTIFICATE) -> str | None:
+    """The body of an answer with status 200. A login is NAME:PASSWORD."""
     scheme, _, host, path = url.split("/", 3)
-    connection = HTTPSConnection(host, context=ANY_CERTIFICATE) if scheme == "https:" else HTTPConnection(host)
+    connection = HTTPSConnection(host, context=tls) if scheme == "https:" else HTTPConnection(host)
     connection.timeout = timeout
     with suppress(OSError, HTTPException), closing(connection):
-        connection.request("GET", f"/{path}")
+        headers = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"} if login else {}
+        connection.request("GET", f"/{path}", headers=headers)
         answer = connection.getresponse()
         return answer.read().decode() if answer.status == 200 else None
     return None

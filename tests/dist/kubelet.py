@@ -1,6 +1,5 @@
 """Plays scheduler, kubelet and cluster DNS: runs each pod at a new address, with its volumes, probes and hook."""
 
-import base64
 import os
 import re
 import time
@@ -12,11 +11,15 @@ from typing import Any
 
 from containers import Container, Engine
 from control_plane import CORE, ControlPlane
-from harness import get
+from harness import CHECKOUT, get
 
 # A pod's name leads to its old address for so many seconds, as from a cache.
 DNS_DELAY = 2
 DOMAIN = "mq.svc.cluster.local"
+# This image is the engine's, with the program that `make upgrade` builds.
+LAST_RELEASE = "d961b307"
+LAST_IMAGE = f"baton:{LAST_RELEASE}"
+LAST_PROGRAM = Path(os.environ.get("BATON_RELEASE", CHECKOUT / "target/releases" / LAST_RELEASE), "bin/baton")
 
 
 class Kubelet:
@@ -93,6 +96,7 @@ class Kubelet:
             if failures == (probe["failureThreshold"] if ready else 0):
                 report(ready := not ready)
 
+        pod.update_volumes()
         command = pod.spec["lifecycle"]["preStop"]["exec"]["command"]
         hook = self.engine.test.start(container.id, "runc", "exec", container.id, *command)
         while hook.poll() is None:
@@ -112,7 +116,7 @@ class Pod:
     def __init__(self, api: ControlPlane, engine: Engine, manifest: Any) -> None:
         self.api, metadata, spec = api, manifest["metadata"], manifest["spec"]
         self.owner, [self.spec] = metadata["generateName"], spec["containers"]
-        assert self.spec["image"] == engine.tag
+        assert self.spec["image"] in (engine.tag, LAST_IMAGE)
         assert "{runAsUser}:{runAsGroup}".format(**spec["securityContext"]) == engine.config["User"]
         name, host = metadata["name"], engine.network.add_host()
         fields = {"metadata.name": name, "status.podIP": host}
@@ -121,16 +125,20 @@ class Pod:
             for it in self.spec["env"]
         }
         self.folder = engine.test.folder / metadata["uid"]
-        folders = {it["name"]: self._volume(it, spec["securityContext"].get("fsGroup", 0)) for it in spec["volumes"]}
+        self._volumes, self._group = spec["volumes"], spec["securityContext"].get("fsGroup", 0)
+        folders = self.update_volumes()
         hosts = self.folder / "hosts"
         hosts.write_text(f"127.0.0.1 localhost\n{host} {name}.{spec['subdomain']}.{DOMAIN} {name}\n")
+        volumes = {"/etc/hosts": hosts} | {it["mountPath"]: folders[it["name"]] for it in self.spec["volumeMounts"]}
+        if self.spec["image"] == LAST_IMAGE:
+            volumes[f"{engine.env['ROCKETMQ_HOME']}/lib/baton"] = LAST_PROGRAM
         self.container = Container(
             engine,
             name,
             *(re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], it) for it in self.spec.get("args", [])),
             entrypoint=self.spec["command"],
-            env=env,
-            volumes={"/etc/hosts": hosts} | {it["mountPath"]: folders[it["name"]] for it in self.spec["volumeMounts"]},
+            env={"KUBERNETES_SERVICE_HOST": "10.96.0.1", **env},
+            volumes=volumes,
             read_only=self.spec["securityContext"]["readOnlyRootFilesystem"],
             host=host,
         )
@@ -140,21 +148,27 @@ class Pod:
         [port] = (it["containerPort"] for it in self.spec["ports"] if it["name"] == http["port"])
         return get(f"{http['scheme'].lower()}://{self.container.host}:{port}{http['path']}", timeout) is not None
 
-    def _volume(self, volume: Any, group: int) -> Path:
+    def update_volumes(self) -> dict[str, Path]:
+        """A kubelet does so about once a minute."""
+        return {it["name"]: self._volume(it) for it in self._volumes}
+
+    def _volume(self, volume: Any) -> Path:
         """Every volume belongs to root, and is open only to the pod's fsGroup."""
         folder, files = Path(self.folder, volume["name"]), {}
         if source := volume.get("persistentVolumeClaim"):
             folder = self.folder.with_name(source["claimName"])
             (folder / "lost+found").mkdir(0o700, parents=True, exist_ok=True)
         elif source := volume.get("configMap"):
-            files = self.api.call("GET", f"{CORE}/configmaps/{source['name']}")["data"]
+            # `helm uninstall` deletes it before the pod ends.
+            files = (self.api.find(f"{CORE}/configmaps/{source['name']}") or {"data": {}})["data"]
         elif source := volume.get("secret"):
-            data = self.api.call("GET", f"{CORE}/secrets/{source['secretName']}")["data"]
-            files = {name: base64.b64decode(it).decode() for name, it in data.items()}
+            files = self.api.secret(source["secretName"])
+            files = {it["path"]: files[it["key"]] for it in source.get("items", [])} or files
         folder.mkdir(parents=True, exist_ok=True)
-        os.chown(folder, 0, group)
+        os.chown(folder, 0, self._group)
         folder.chmod(0o2750 if files else 0o2770)
         for name, text in files.items():
-            (folder / name).write_text(text)
-            (folder / name).chmod(source["defaultMode"])
+            (folder / ".next").write_text(text)
+            (folder / ".next").chmod(source["defaultMode"])
+            (folder / ".next").replace(folder / name)
         return folder

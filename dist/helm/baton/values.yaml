@@ -19,14 +19,25 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
+# The chart makes a Secret for each of these once, unless its `existingSecret` names one. With neither it is off.
+# An update cannot switch auth and tls.
+generate: [auth, users, tls]
+# Who gets in without a login: to the metrics, and without users to everything. Without users it has to have the pods'
+# network too. 0.0.0.0/0 is everybody.
+trustedNetworks: []
 auth:
-  # A Secret with accessKey and secretKey, without which nobody changes masters and routes.
+  # A Secret whose key `secret` has the shared secret, without which nobody changes masters and routes.
+  existingSecret: ""
+users:
+  # A Secret with adminPassword and proxyPassword.
   existingSecret: ""
 tls:
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
   # `permissive` also serves clients without TLS.
   mode: enforcing
+  # Further names or addresses for the certificates of the chart's own authority, such as that of an ingress.
+  names: []
 archive:
   # The S3 service that keeps a backup of each broker set, such as https://s3.eu-central-1.amazonaws.com.
   endpoint: ""

@@ -1,6 +1,7 @@
 {{/* The file of a server. */}}
 {{- define "baton.config" -}}
 {{- $values := .root.Values -}}
+{{- $secrets := include "baton.secrets" .root | fromJson -}}
 {{- if eq .role "controller" -}}
 controllerDLegerGroup=baton
 controllerDLegerPeers={{ include "baton.addresses" (dict "root" .root "role" "controller" "withIds" true) }}
@@ -31,13 +32,34 @@ remotingAccessAddr={{ include "baton.accessAddresses" .root }}
 # The proxies restart when these change, and so agree on the ports:{{ range $values.broker.sets }} {{ .name }}{{ end }}
 brokerSetPorts={{ range $values.broker.sets }}{{ if .proxyPort }}{{ .name }}={{ int .proxyPort }};{{ end }}{{ end }}
 {{- end }}
-{{- if $values.tls.existingSecret }}
+trustedNetworks={{ join ";" $values.trustedNetworks }}
+{{- if and $secrets.users (ne .role "controller") }}
+authenticationEnabled=true
+{{- if eq .role "broker" }}
+authorizationEnabled=true
+{{- end }}
+{{- end }}
+{{- if $secrets.tls }}
 tls.enable=true
 tls.server.mode={{ $values.tls.mode }}
+{{- if $values.tls.existingSecret }}
 tls.server.certPath=/etc/baton/tls/tls.crt
 tls.server.keyPath=/etc/baton/tls/tls.key
+{{- else }}
+tls.server.authorityPath=/etc/baton/tls/authority.pem
+{{- end }}
 tls.client.trustCertPath=/etc/baton/tls/ca.crt
 {{- end }}
 # The value `config`:
 {{ .server.config }}
+{{- end }}
+
+{{/* The profile of the tools in a pod. start.sh adds the login. */}}
+{{- define "baton.profile" -}}
+namesrvAddr: {{ include "baton.addresses" (dict "root" . "role" "nameserver") | quote }}
+controllerAddr: {{ include "baton.addresses" (dict "root" . "role" "controller") | quote }}
+clusterName: {{ quote .Values.clusterName }}
+{{- if (include "baton.secrets" . | fromJson).tls }}
+trustCertPath: /etc/baton/tls/ca.crt
+{{- end }}
 {{- end }}

@@ -2,8 +2,10 @@
 {{- define "baton.pod" -}}
 {{- $values := .root.Values }}
 {{- $image := mergeOverwrite (deepCopy $values.image) (.server.image | default dict) }}
-{{- $tls := $values.tls.existingSecret }}
-{{- $auth := and (ne .role "proxy") $values.auth.existingSecret }}
+{{- $secrets := include "baton.secrets" .root | fromJson }}
+{{- $tls := $secrets.tls }}
+{{- $auth := and (ne .role "proxy") $secrets.auth }}
+{{- $users := and (has .role (list "broker" "proxy")) $secrets.users }}
 {{- $archive := "" }}
 {{- if and (eq .role "broker") ($values.archive).endpoint }}
 {{- $archive = required "archive.endpoint needs archive.existingSecret" $values.archive.existingSecret }}
@@ -41,11 +43,17 @@ containers:
     image: {{ printf "%s:%s" $image.repository ($image.tag | default .root.Chart.AppVersion) | quote }}
     imagePullPolicy: {{ quote $image.pullPolicy }}
     command: [sh, /etc/baton/config/start.sh, {{ .role }}]
+    {{- $args := list }}
     {{- if eq .role "broker" }}
-    {{- /* A name may still lead to the pod before this one. But a certificate cannot know a pod's address. */}}
-    args:
-      - brokerIP1={{ if $tls }}$(POD_NAME).{{ include "baton.domain" .root }}{{ else }}$(POD_IP){{ end }}
-      - brokerIP2=$(POD_IP)
+    {{- /* A name may still lead to the pod before this one. But a given certificate cannot know a pod's address. */}}
+    {{- $name := printf "$(POD_NAME).%s" (include "baton.domain" .root) }}
+    {{- $args = list (print "brokerIP1=" (empty $values.tls.existingSecret | ternary "$(POD_IP)" $name)) "brokerIP2=$(POD_IP)" }}
+    {{- end }}
+    {{- if and $tls (not $values.tls.existingSecret) }}
+    {{- $args = append $args (print "tls.server.names=" (include "baton.certificateNames" .)) }}
+    {{- end }}
+    {{- with $args }}
+    args: {{ toJson . }}
     {{- end }}
     env:
       - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -106,6 +114,9 @@ containers:
       {{- if $auth }}
       - {name: auth, mountPath: /etc/baton/auth, readOnly: true}
       {{- end }}
+      {{- if $users }}
+      - {name: users, mountPath: /etc/baton/users, readOnly: true}
+      {{- end }}
       {{- if $archive }}
       - {name: archive, mountPath: /etc/baton/archive, readOnly: true}
       {{- end }}
@@ -120,6 +131,17 @@ volumes:
   - {name: config, configMap: {name: {{ .name }}}}
   {{- with $auth }}
   - {name: auth, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+  {{- end }}
+  {{- with $users }}
+  - name: users
+    secret:
+      secretName: {{ quote . }}
+      defaultMode: 0440
+      items:
+        - {key: proxyPassword, path: proxyPassword}
+        {{- if eq $.role "broker" }}
+        - {key: adminPassword, path: adminPassword}
+        {{- end }}
   {{- end }}
   {{- with $archive }}
   - {name: archive, secret: {secretName: {{ quote . }}, defaultMode: 0440}}

@@ -28,6 +28,7 @@
 {{- $labels := include "baton.labels" $ | fromYaml | merge (dict "app.kubernetes.io/component" .role "baton/set" $key) | toJson }}
 {{- $context := dict "root" $ "role" .role "server" .server "name" $name "labels" $labels }}
 {{- $config := include "baton.config" $context }}
+{{- $profile := include "baton.profile" $ }}
 {{- $scripts := ($.Files.Glob "files/*").AsConfig }}
 ---
 apiVersion: v1
@@ -39,6 +40,8 @@ data:
   replicas: {{ quote .server.replicaCount }}
   server.conf: |
     {{- nindent 4 $config }}
+  profile.yml: |
+    {{- nindent 4 $profile }}
   {{- nindent 2 $scripts }}
 ---
 apiVersion: apps/v1
@@ -56,7 +59,7 @@ spec:
     metadata:
       labels: {{ $labels }}
       annotations:
-        checksum/config: {{ print $config $scripts | sha256sum | quote }}
+        checksum/config: {{ print $config $profile $scripts | sha256sum | quote }}
         {{- with .server.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
