@@ -6,7 +6,7 @@
 //!                             └────▶ topics, groups, messages, changes ──remoting──▶     (signed as the user)
 //! ```
 //!
-//! It is a client of the cluster like `mqadmin`, and never gets its server's secret. It keeps no sessions: each call
+//! It is a client of the cluster like `mqadmin`, and signs nothing with its server's secret. It keeps no sessions: each call
 //! brings its password, and has its own connections. Calls run on a thread of their own, so no send waits for them.
 
 mod assets;
@@ -22,6 +22,7 @@ mod topics;
 mod topology;
 mod trends;
 
+use crate::mqbench::http;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -34,7 +35,7 @@ use failure::Failure;
 use node::fair_semaphore::FairSemaphore;
 use node::listener::{ExtraRoutes, LocalAddress, PeerAddress};
 use node::time_slice::BatchScheduling;
-use node::tls::ClientTls;
+use node::tls::{ClientTls, is_not_offered};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,10 +66,25 @@ pub struct Options {
     pub mode: Mode,
     /// For the connections to the cluster.
     pub tls: Option<ClientTls>,
+    /// Proves the server's secret, to read the other servers' pages. No browser's request goes this way.
+    pub as_peer: Option<ClientTls>,
     /// Host names of this server, with or without a port.
     pub names: Vec<String>,
     /// Whether users may sign in although anybody can register a broker, which would get their signatures.
     pub signs_for_any_broker: bool,
+}
+
+impl Options {
+    /// Reads another server's page.
+    async fn fetch(&self, address: &str, path: &str, limit: u64) -> std::io::Result<Option<Vec<u8>>> {
+        if let Some(as_peer) = &self.as_peer {
+            match http::fetch(address, path, Some(as_peer), limit).await {
+                Err(error) if is_not_offered(&error) => {}
+                fetched => return fetched,
+            }
+        }
+        http::fetch(address, path, self.tls.as_ref(), limit).await
+    }
 }
 
 struct Console {

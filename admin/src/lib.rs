@@ -6,6 +6,7 @@ pub mod brief;
 pub mod console;
 mod mqadmin;
 pub mod mqbench;
+pub mod profile;
 
 pub use mqadmin::mqadmin;
 pub use mqbench::mqbench;

@@ -19,9 +19,9 @@ mod reference;
 mod servers;
 mod table;
 mod terminal;
-mod tools_file;
 pub(crate) mod transport;
 
+use crate::profile::Profile;
 use anyhow::Context as _;
 use client::{Admin, AdminError, AdminOptions, Producer, ProducerOptions};
 use command::{Absent, Action, Command};
@@ -41,9 +41,8 @@ use transport::Transport;
 /// What a command works with.
 pub(crate) struct Context {
     pub admin: Admin,
-    /// With `--sign-for-brokers`: the access key and the secret in `$ROCKETMQ_HOME/conf/tools.yml`.
+    /// With which requests to brokers are signed.
     pub credentials: Option<(String, String)>,
-    /// With `--tls`.
     pub tls: Option<ClientTls>,
     pub output: Output,
 }
@@ -165,7 +164,9 @@ async fn run(command: &Command, args: &[String], transport: Transport) -> anyhow
     check_time_zone()?;
     let options: Vec<Opt> = COMMON.iter().chain(command.options).copied().collect();
     let args = if matches!(command.action, Action::Absent(_)) { &[] } else { args };
-    let given = match options::parse(&options, args) {
+    // Help needs no profile, and a wrong command line is reported first.
+    let profile = Profile::find(note);
+    let given = match options::parse_with(&options, args, profile.as_ref().unwrap_or(&Profile::default())) {
         Ok(given) if given.has("h") => return print(&help_of(command)),
         Ok(given) => given,
         Err(UsageError::Unrecognized { token, .. }) if help::goes_before_commands(&token) => {
@@ -176,8 +177,10 @@ async fn run(command: &Command, args: &[String], transport: Transport) -> anyhow
             return Err(error.into());
         }
     };
-    let is_signed = transport.signs_for_brokers;
-    let options = AdminOptions { namesrv: nameservers(&given), ..transport.admin_options(note)? };
+    let (profile, variable) = (profile?, std::env::var("NAMESRV_ADDR").ok());
+    let namesrv = profile.nameservers(given.get("n").or(variable.as_deref()));
+    let options = AdminOptions { namesrv, ..transport.admin_options(&profile)? };
+    let is_signed = options.broker_credentials.is_some();
     let (credentials, tls) = (options.broker_credentials.clone(), options.tls.clone());
     let admin = Admin::new(options);
     let context = Context { admin, credentials, tls, output: output(command, &given)? };
@@ -192,8 +195,9 @@ fn with_cure(error: anyhow::Error) -> anyhow::Error {
         return error;
     }
     error.context(
-        "requests have to be signed: write accessKey and secretKey into $ROCKETMQ_HOME/conf/tools.yml, and run \
-         `mqadmin --sign-for-brokers COMMAND`. With a user's password, leave out `controllerAclStrict` there",
+        "requests have to be signed: name the cluster's profile in BATON_PROFILE. Or write accessKey and secretKey \
+         into $ROCKETMQ_HOME/conf/tools.yml, and run `mqadmin --sign-for-brokers COMMAND`; with a user's password, \
+         leave out `controllerAclStrict` there",
     )
 }
 
@@ -241,12 +245,6 @@ fn output(command: &Command, given: &Given) -> Result<Output, UsageError> {
         Some((_, "json")) => Ok(Output::Json(Default::default())),
         Some((option, value)) => Err(UsageError::IllTyped { option, value: value.to_owned(), want: "json" }),
     }
-}
-
-/// Returns the addresses in `-n`, or else those in the environment variable NAMESRV_ADDR.
-fn nameservers(given: &Given) -> Vec<String> {
-    let environment = || std::env::var("NAMESRV_ADDR").unwrap_or_default();
-    client::nameservers(&given.get("n").map_or_else(environment, str::to_owned))
 }
 
 static HAS_READER: AtomicBool = AtomicBool::new(true);

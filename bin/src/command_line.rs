@@ -115,6 +115,7 @@ impl ServerArgs {
                 return Err(Mistakes::new(vec![Mistake { origin: None, text }]));
             }
         }
+        sources.variable("BATON_TRUSTED_NETWORKS", "trustedNetworks");
         if let Some(path) = &self.config_file {
             sources.file(path).map_err(|it| Mistakes::new(vec![it]))?;
         }

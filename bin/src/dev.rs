@@ -58,6 +58,10 @@ async fn run(args: &DevArgs, folder: &Path, stop: CancellationToken) -> anyhow::
         bind_address: if args.bind.is_ipv6() { format!("[{}]", args.bind) } else { args.bind.to_string() },
         listen_port: args.port,
         rocketmq_home: folder.display().to_string(),
+        access: node::access::Settings {
+            trusted_networks: config.access.trusted_networks.clone(),
+            ..Default::default()
+        },
         creates_topics: config.auto_create_topic_enable,
         ..namesrv::Config::default()
     };
@@ -111,6 +115,9 @@ impl DevArgs {
         if self.dir.is_none() {
             sources.text("baton dev", "flushDiskType=ASYNC_FLUSH");
         }
+        // `--bind` asks for other hosts.
+        sources.text("baton dev", "trustedNetworks=0.0.0.0/0");
+        sources.variable("BATON_TRUSTED_NETWORKS", "trustedNetworks");
         ServerArgs::add_settings(&self.settings, &mut sources)?;
         for (key, instead) in [("storePathRootDir", "--dir"), ("bindAddress", "--bind"), ("namesrvAddr", "--port")] {
             anyhow::ensure!(!sources.has(key), "`{key}` cannot be set here: use {instead}");

@@ -56,8 +56,8 @@ pub fn read(sources: &Sources, broker: &Loaded<broker::Config>) -> Option<Loaded
 fn compose(given: controller::Config, broker: &broker::Config, peers: String, own: String) -> controller::Config {
     let mut access = given.access;
     // If clients have to sign their requests, so have the replicas.
-    access.controller_acl_enable |= broker.has_access_control();
-    if let Ok(Some(credentials)) = broker.credentials() {
+    access.controller_acl_enable = Some(access.demands_secret() || broker.has_access_control());
+    if let (false, Ok(Some(credentials))) = (access.has_secret(), broker.credentials()) {
         (access.controller_access_key, access.controller_secret_key) = credentials;
     }
     let in_root = || broker.root().join("controller").display().to_string();
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(config.fallback_ip, Some([10, 0, 0, 1].into()));
         assert_eq!(config.store_path(), std::path::Path::new("/data/node00/controller"));
         assert_eq!((config.election_timeout_mills, config.max_broker_sets), (500, 1));
-        assert!(!config.enable_preferred_master && !config.access.controller_acl_enable);
+        assert!(!config.enable_preferred_master && !config.access.demands_secret());
         assert!(of("brokerName=orders\n").is_none());
     }
 
@@ -230,7 +230,7 @@ mod tests {
         let file = format!("{FILE}preferredLeaderId=n0\nauthenticationEnabled=true\n{secret}");
         let config = of(&file).expect("a DLedger group").config;
         assert!(config.enable_preferred_master && config.authentication_enabled);
-        assert_eq!(config.access.credentials(), Ok(Some(("broker".into(), "12345678".into()))));
+        assert_eq!(config.access.secret().unwrap().unwrap().credentials(), ("broker".into(), "12345678".into()));
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod offline;
 pub mod programs;
 mod proxy_file;
 pub mod restore;
+mod setup;
 mod supervise;
 
 pub use command_line::{BrokerArgs, ServerArgs, parse};
@@ -112,6 +113,7 @@ where
     F: Future<Output = anyhow::Result<()>>,
 {
     end_on_panic();
+    node::ownership::keep_new_files_private();
     node::parent::watch();
     node::listener::raise_file_limit();
     let outcome = runtime(workers).and_then(|runtime| {

@@ -17,14 +17,20 @@ pub fn read(sources: &Sources, broker: &mut Loaded<broker::Config>) -> Option<Re
 }
 
 pub fn config(broker: &broker::Config, remoting: RemotingConfig) -> proxy::Config {
+    let mut access = broker.access.clone();
+    if let (false, Ok(Some(credentials))) = (access.has_secret(), broker.credentials()) {
+        (access.controller_access_key, access.controller_secret_key) = credentials;
+        access.controller_acl_enable.get_or_insert(false);
+    }
     proxy::Config {
+        authentication_enabled: broker.has_access_control(),
         namesrv_addr: broker.nameservers().join(";"),
         forward_hold_millis: broker.forward_hold_millis,
         bind_address: broker.bind_address.clone(),
         grpc_server_port: broker.grpc_server_port,
         trusted_proxies: broker.trusted_proxies.clone(),
         remoting,
-        access: broker.access.clone(),
+        access,
         tls: broker.tls.clone(),
         ..proxy::Config::default()
     }

@@ -35,7 +35,7 @@ pub struct Restore {
     /// Which life of the set, if it was restored before
     #[arg(long, value_name = "ID")]
     history: Option<String>,
-    /// Leave users and policies out, if the shared secret of that time is lost
+    /// Leave users and policies out, if the shared secret of that time is lost and only they are encrypted
     #[arg(long)]
     without_users: bool,
     /// Only list the set's histories, and the time that each can restore

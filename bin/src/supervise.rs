@@ -145,6 +145,10 @@ impl Supervisor {
 
     fn start(&mut self) -> std::io::Result<Child> {
         let mut command = Command::new(&self.program);
+        // `baton run` starts its own file, which has all programs.
+        if self.program.file_name().is_some_and(|name| name != "mqbroker") {
+            command.arg0("mqbroker");
+        }
         command.args(&self.args).env(notify::SOCKET, &self.ready.name);
         // These variables are meant for this process, and not for the child.
         command.env_remove("LISTEN_PID").env_remove("LISTEN_FDNAMES").env_remove("LISTEN_FDS");

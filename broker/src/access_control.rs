@@ -11,6 +11,7 @@ use messaging::config::Config;
 use node::atomic_file::{self, Readers};
 use node::audit::Admission;
 use node::clock::wall_ms;
+use node::listener::Login;
 use node::log_limiter::LogLimiter;
 use node::remoting::Connection;
 use parking_lot::Mutex;
@@ -131,6 +132,16 @@ impl AccessControl {
             Err(why) => Err(Frame::error(response::NO_PERMISSION, why.to_string())),
         }
     }
+}
+
+/// Every user may read the broker's pages.
+pub fn login(broker: &Arc<Broker>) -> Option<Login> {
+    let (has_users, broker) = (broker.config.has_users(), Arc::downgrade(broker));
+    let is_user = move |name: &str, password: &str| {
+        let Some(broker) = broker.upgrade().filter(|it| it.catalog.is_current()) else { return false };
+        broker.catalog.settings().directory.user(name).is_some_and(|user| user.has_password(password))
+    };
+    has_users.then(|| Arc::new(is_user) as Login)
 }
 
 fn reads_v1_retries(config: &Config) -> bool {

@@ -57,8 +57,10 @@ pub fn location(config: &Config) -> Location {
 
 /// The only place where the archive gets the shared secret. Call it at each use, because the secret may change.
 fn secrets(config: &Config) -> anyhow::Result<Option<Secrets>> {
-    let secret = config.access.secret(config.credentials()?);
-    Ok(secret.map(|it| Secrets { current: it.secret_key, others: Vec::from_iter(it.other_key) }))
+    Ok(config.secret()?.map(|secret| secret.keys()).map(|keys| {
+        let others = keys.other().map(str::to_owned).into_iter().chain(keys.former.clone());
+        Secrets { current: keys.current.clone(), others: others.collect() }
+    }))
 }
 
 fn with_secrets(history: History, config: &Config) -> History {

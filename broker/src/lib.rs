@@ -51,7 +51,7 @@ pub use messaging::config::{
 
 use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
-use crate::disk::{dledger_store, retention, scrubber, store_format};
+use crate::disk::{access_choice, dledger_store, retention, scrubber, store_format};
 use crate::observe::{status, trends};
 use crate::peers::{acting, address_check, registration, repair, silent_slaves, sync, topology};
 use crate::remoting::Rpc;
@@ -65,8 +65,9 @@ use ha::{HaConfig, Replication};
 use messaging::config::{self, Addressed};
 use messaging::{Parts, disk_space};
 use node::access::Access;
-use node::listener::{ExtraRoutes, Limits, Listener};
-use node::remoting::{Client, ClientOptions};
+use node::listener::{ExtraRoutes, Gate, Limits, Listener};
+use node::remoting::Client;
+use node::tls::Tls;
 use proto::remoting::Frame;
 use proto::topic::SCHEDULE_TOPIC;
 use std::collections::BTreeMap;
@@ -128,15 +129,13 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let dledger = dledger_store::find(&config)?;
     missing_tables::check(&config.root())?;
     let access_control = AccessControl::open(&config)?;
-    let tls = node::tls::Tls::new(&config.tls)?;
-    if let Some((server, replicas)) = tls.server.as_ref().zip(config.replica_tls()?) {
-        server.admit_replicas(replicas.tls);
-    }
+    let tls = Tls::new(&config.tls)?.with_secret(config.secret()?)?;
     // Bind before the store is opened, so that a second broker fails before it touches a file.
     let listener = Listener::bind(&config.listen_address(config.listen_port))
         .await
         .map_err(|it| it.if_in_use(PORT_TAKEN))?
         .with_tls(tls.server.clone());
+    let choice = access_choice::check(&config, listener.local).await?;
     let others = [
         vip_listener(&config).await,
         proxy_listener(&config, "grpcServerPort", config.grpc_port()).await,
@@ -155,8 +154,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         tracing::info!(%by_network, "Baton's nameservers tell clients in these networks other addresses");
     }
     warn_about_loopback(&config, ip);
-    let (credentials, signing) = (config.credentials()?, config.access.signing());
-    let client = Client::new(ClientOptions { credentials, signing, tls: tls.client, ..ClientOptions::default() });
+    let client = Client::new(tls.client_options(config.access.signing()));
     let file_size = config::log_file_size(&config.store()).unwrap_or(config.mapped_file_size_commit_log);
     // The connections of this check would otherwise stay open.
     let check = async {
@@ -165,6 +163,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     listener.while_starting("it asks the master for its settings", check).await?;
     let opening = open(config, dledger, stop.clone());
     let (config, store, recovery, catalog) = listener.while_starting("it opens its store", opening).await?;
+    choice.note(&config);
     disk_space::capped_levels(&config).chain(disk_space::too_small(&config)).for_each(|it| tracing::warn!("{it}"));
     for cut in &recovery.cut {
         tracing::warn!(cut, "recovery cut the log");
@@ -210,7 +209,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let (namesrv_addr, nameservers) = (server.namesrv_addr.clone(), server.namesrv_addr.subscribe());
     #[cfg(test)]
     let broker = Arc::downgrade(&server.broker);
-    let front_ends = FrontEnds::new(server, listener.local)?;
+    let front_ends = FrontEnds::new(server, &tls)?;
     let grpc_service = front_ends.grpc_service.clone();
     let main = tokio::spawn(run(front_ends, (listener, routes), others, store, nameservers, stop, inner));
     Ok(Running {
@@ -229,27 +228,29 @@ struct FrontEnds {
     rpc: Arc<Rpc>,
     grpc: Arc<grpc::FrontEnd>,
     grpc_service: Arc<dyn node::grpc::Service>,
+    limits: Limits,
 }
 
 impl FrontEnds {
-    fn new(server: Arc<Server>, listening: SocketAddr) -> anyhow::Result<FrontEnds> {
+    fn new(server: Arc<Server>, tls: &Tls) -> anyhow::Result<FrontEnds> {
         let broker = &server.broker;
         let settings = &broker.config.access;
         let by_network = broker.config.address_by_network(broker.store_host.port())?;
         let names = settings.published().chain([broker.address.clone()]);
         let names = names.chain(by_network.addresses().map(str::to_owned)).collect();
-        let access = Access::new(settings.secret(broker.config.wanted_credentials()?), names);
+        let access = Access::new(broker.config.wanted_secret()?, names).with_tls(tls);
         let checks_users = server.access_control.is_on();
-        if broker.config.has_controllers() {
-            access.warn_if_open(listening, "end its mastership, hold its writes and copy its topics and groups");
-        } else if !checks_users {
-            let anybody =
-                "copy its topics and groups as a slave and, until it has users, delete them and change settings";
-            access.warn_if_open(listening, anybody);
-        }
+        let gate = Gate {
+            networks: settings.trusted_networks().map_err(anyhow::Error::msg)?.into(),
+            login: access_control::login(broker),
+            checks_calls: checks_users,
+            checked_path: None,
+        };
+        let proxies = node::listener::networks("trustedProxies", &broker.config.trusted_proxies);
+        let limits = Limits { trusted_proxies: proxies.map_err(anyhow::Error::msg)?.into(), gate, ..Limits::default() };
         let rpc = Arc::new(Rpc { server, access });
         let grpc = grpc::FrontEnd::new(rpc.server.clone());
-        Ok(FrontEnds { grpc_service: node::grpc::greeting(grpc.clone(), checks_users), rpc, grpc })
+        Ok(FrontEnds { grpc_service: node::grpc::greeting(grpc.clone(), checks_users), rpc, grpc, limits })
     }
 }
 
@@ -286,6 +287,8 @@ async fn open(
     // Recovery reads the whole tail of the log.
     tokio::task::spawn_blocking(move || {
         let files = config.store();
+        let folders = ["config", "consumequeue", "index"].map(|name| files.root.join(name));
+        folders.iter().chain([&files.commit_log]).for_each(|folder| node::ownership::close_to_others(folder));
         tracing::info!(root = absolute(&files.root), commit_log = absolute(&files.commit_log), "store");
         provenance::check_role(&config)?;
         let had_tables = dledger.is_none() && missing_tables::is_batons(&files.root);
@@ -382,15 +385,12 @@ async fn run(
     stop: CancellationToken,
     inner: CancellationToken,
 ) -> anyhow::Result<()> {
-    let FrontEnds { rpc: handler, grpc, grpc_service: service } = front_ends;
+    let FrontEnds { rpc: handler, grpc, grpc_service: service, limits } = front_ends;
     let server = handler.server.clone();
     let client = server.client.clone();
     let (broker, mut tasks) = (&server.broker, JoinSet::new());
     let http = routes.added_to(status::router(server.clone()));
     let (mut listening, graceful_stop) = (JoinSet::new(), CancellationToken::new());
-    let trusted_proxies =
-        node::listener::trusted_proxies(&broker.config.trusted_proxies).map_err(anyhow::Error::msg)?;
-    let limits = Limits { trusted_proxies: trusted_proxies.into(), ..Limits::default() };
     let prepared = |it: Listener| it.with_graceful_stop(graceful_stop.clone()).with_service(service.clone());
     for other in others {
         listening.spawn(prepared(other).serve(handler.clone(), None, limits.clone(), inner.clone()));

@@ -58,6 +58,9 @@ pub struct Rpc {
 
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
+        if command.code == request::BATON_CHANGE_SECRET {
+            return self.access.change_secret(connection, command);
+        }
         let (row, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) = (ignored_error::is_sender_of(&command), Asker::of(&command));
         let admission = self.admit(connection, &command, row);

@@ -40,9 +40,10 @@ pub struct AdminOptions {
 }
 
 impl AdminOptions {
-    /// Brokers know their users by RocketMQ's signature. They get it unless `signing` rules it out.
+    /// Brokers know their users by RocketMQ's signature. They get it unless `signing` rules it out for the same keys.
     pub fn broker_signing(&self) -> Signing {
-        if self.signing == Signing::Challenge { Signing::RocketMq } else { self.signing }
+        let is_user = self.signing == Signing::Challenge || self.broker_credentials != self.credentials;
+        if is_user { Signing::RocketMq } else { self.signing }
     }
 }
 

@@ -280,7 +280,7 @@ impl Config {
     pub fn problems(&self) -> Vec<String> {
         let mut all: Vec<_> = self.out_of_range().iter().map(ToString::to_string).collect();
         all.extend(self.members().err().iter().flatten().map(ToString::to_string));
-        all.extend(self.access.credentials().err().map(|key| ConfigError::NoCredentials(key).to_string()));
+        all.extend(self.access.problems());
         let paths = [
             ("controllerStorePath", &self.controller_store_path),
             ("configStorePath", &self.config_store_path),

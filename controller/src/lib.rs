@@ -39,6 +39,7 @@ use ::raft::eraftpb::Message;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use database::Engine;
+use node::access::Access;
 use node::fair_semaphore::FairSemaphore;
 use node::listener::{ExtraRoutes, Listener};
 use node::log_limiter::LogLimiter;
@@ -154,31 +155,26 @@ pub async fn start_with(
 ) -> anyhow::Result<Running> {
     let peers = config.peers()?;
     config.warnings(&peers).iter().for_each(|it| warn!("{it}"));
-    let credentials = config.access.credentials().map_err(config::ConfigError::NoCredentials)?;
-    let tls = Tls::new(&config.tls)?;
-    let options = ClientOptions {
-        credentials: credentials.clone(),
-        // RocketMQ's brokers want no signature from a controller.
-        signing: if config.access.controller_acl_strict { config.access.signing() } else { Signing::ChallengeOnly },
-        tls: tls.client.clone(),
-        ..ClientOptions::default()
-    };
+    let secret = config.access.secret().map_err(anyhow::Error::msg)?;
+    let tls = Tls::new(&config.tls)?.with_secret(secret.clone())?;
+    // RocketMQ's brokers want no signature from a controller.
+    let options =
+        tls.client_options(if config.access.is_strict() { config.access.signing() } else { Signing::ChallengeOnly });
     let names: Vec<_> = config.access.published().chain([peers.own_address().to_owned()]).collect();
-    let (wanted, readers) = match config.authentication_enabled {
-        true => (config.access.secret(credentials.clone()), rpc::Readers::Members),
-        false => (config.access.wanted(credentials.clone()), rpc::Readers::Everybody),
-    };
-    if config.authentication_enabled && wanted.is_none() {
-        return Err(config::ConfigError::NoCredentials("controllerAccessKey").into());
+    let readers = if config.authentication_enabled { rpc::Readers::Members } else { rpc::Readers::Everybody };
+    let is_demanded = config.authentication_enabled || config.access.demands_secret();
+    if is_demanded && secret.is_none() {
+        return Err(config::ConfigError::NoCredentials("controllerSecretKey").into());
     }
+    let wanted = secret.filter(|_| is_demanded);
     let connector = raft::PeerConnector {
         group: config.group().to_owned(),
-        credentials,
+        options: options.clone(),
         wanted: wanted.clone(),
         names: names.clone(),
-        tls: tls.client,
     };
-    let access = rpc::ControllerAccess::new(wanted, names, readers);
+    let limits = rpc::limits(&config, wanted.clone())?;
+    let access = rpc::ControllerAccess::new(Access::new(wanted, names).with_tls(&tls), readers);
     let (stop, stop_for_good) = (stop.child_token(), stop);
     let others: Vec<String> = peers.others().into_values().collect();
     let second_group =
@@ -191,9 +187,12 @@ pub async fn start_with(
     let listener = Listener::bind(&listen_address::choose(&config, &peers).await).await?;
     let listener = listener.with_tls(tls.server).with_grpc();
     let local = listener.local;
-    access.warn_if_open(local);
+    config.access.check_start(local, others.clone(), None).await?;
     let store = std::path::absolute(config.store_path()).unwrap_or_else(|_| config.store_path());
     info!(path = %store.display(), "the controller's store");
+    if engine.has_its_files(&store) {
+        node::ownership::close_to_others(&store);
+    }
     let (events, listening) = mpsc::channel(EVENTS);
     let identity = identify(&config, engine, &peers, &connector, &stop, waits);
     let identity = listener.while_starting("it waits to join the other controllers", identity).await?;
@@ -228,7 +227,7 @@ pub async fn start_with(
         large_questions: FairSemaphore::new(1),
     });
     let router = routes.added_to(status::routes(router, service.clone()));
-    let server = tokio::spawn(listener.serve(Arc::new(rpc::Rpc(service)), Some(router), rpc::limits(), stop.clone()));
+    let server = tokio::spawn(listener.serve(Arc::new(rpc::Rpc(service)), Some(router), limits, stop.clone()));
     let running = Running { local, raft, config, engine, routes, ended, server, stop, stop_for_good };
     match second_group {
         Some(check) => running.without_second_group(check).await,

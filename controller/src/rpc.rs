@@ -26,8 +26,10 @@ use crate::monitor::task::MonitorHandle;
 use crate::raft::{Raft, RaftError};
 use crate::replicas::{Outcome, Refusal};
 use arc_swap::ArcSwap;
+use node::access::Secret;
 use node::audit::{self, Admission};
 use node::fair_semaphore::FairSemaphore;
+use node::listener::{Gate, Login};
 use node::remoting::{Connection, Handler, Limits, Reply};
 use proto::code::{request, response};
 use proto::header::{HeaderError, PackedHeader};
@@ -43,8 +45,15 @@ pub(crate) const QUESTIONS: usize = 64;
 const LARGE_QUESTION: usize = 1 << 10;
 
 /// Controllers answer within milliseconds, so few requests wait.
-pub(crate) fn limits() -> Limits {
-    Limits { in_flight: 256, address_memory: 32 << 20, ..Limits::default() }
+pub(crate) fn limits(config: &Config, wanted: Option<Secret>) -> anyhow::Result<Limits> {
+    let gate = Gate {
+        networks: config.access.trusted_networks().map_err(anyhow::Error::msg)?.into(),
+        checked_path: wanted.as_ref().map(|_| "/baton.raft.v1.RaftTransport/"),
+        // A controller knows no users.
+        login: wanted.map(|secret| Arc::new(move |name: &str, key: &str| secret.is_login(name, key)) as Login),
+        checks_calls: false,
+    };
+    Ok(Limits { in_flight: 256, address_memory: 32 << 20, gate, ..Limits::default() })
 }
 
 /// What every request may need.
@@ -73,6 +82,9 @@ struct QuestionLock(tokio::sync::Mutex<()>);
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         let (access, began) = (&self.0.access, Instant::now());
+        if request.code == request::BATON_CHANGE_SECRET {
+            return access.secret.change_secret(connection, request);
+        }
         match access.answer(connection, &request) {
             Some(answer) => audit::logged(connection, request, Admission::Refused, |it| {
                 count_answer(self.0.metrics.clone(), it.code, began, Reply::Now(answer))
@@ -167,7 +179,7 @@ impl Service {
 
     async fn answer(&self, command: Frame) -> Result<Frame, Failure> {
         match command.code {
-            request::CONTROLLER_GET_METADATA_INFO => Ok(self.metadata()),
+            request::CONTROLLER_GET_METADATA_INFO => Ok(node::tls::with_expiry(self.metadata())),
             request::CONTROLLER_GET_SYNC_STATE_DATA => self.sync_state_data(&command).await,
             request::CLEAN_BROKER_DATA => self.clean_broker_data(&command).await,
             request::UPDATE_CONTROLLER_CONFIG => self.update_config(&command).await,

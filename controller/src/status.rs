@@ -113,7 +113,8 @@ async fn status(service: &Service) -> ([(HeaderName, &'static str); 1], String) 
     let release = |(id, it): (&u64, &Member)| (it.name.clone(), json!(service.raft.versions.release_of(*id)));
     status["releases"] = members.members.iter().map(release).collect();
     let config = service.config.load_full();
-    status["demandsSecret"] = (config.access.controller_acl_enable || config.authentication_enabled).into();
+    status["demandsSecret"] = (config.access.demands_secret() || config.authentication_enabled).into();
+    status["trustsOtherHosts"] = (!config.access.trusted_networks.is_empty()).into();
     status["nowMs"] = wall_ms().into();
     if let Some(seen) = service.monitor.query_all(snapshot::of_all).await {
         status["brokerSets"] = seen.iter().map(broker_set).collect();

@@ -118,7 +118,7 @@ impl Group {
             let stop = CancellationToken::new();
             running.push(Some((start(config, &baton_rocksdb::RocksDb, stop.clone()).await.expect("starts"), stop)));
         }
-        let (credentials, signing) = (access.credentials().expect("all keys"), access.signing());
+        let (credentials, signing) = (access.secret().expect("all keys").map(|it| it.credentials()), access.signing());
         let client = Client::new(ClientOptions { credentials, signing, ..ClientOptions::default() });
         Group { addresses, running, client, access, _dir: dir }
     }

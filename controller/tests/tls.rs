@@ -75,7 +75,7 @@ impl Group {
 
 fn acl(secret: &str) -> AccessSettings {
     AccessSettings {
-        controller_acl_enable: true,
+        controller_acl_enable: Some(true),
         controller_access_key: "controllers".into(),
         controller_secret_key: secret.into(),
         ..AccessSettings::default()

@@ -1,8 +1,8 @@
-//! Refuses unsigned requests that change routes or settings, if `controllerAclEnable` is set. A peer that could
+//! Refuses unsigned requests that change routes or settings, if there is a secret. A peer that could
 //! register a broker could make clients send to it.
 //!
-//! Reading needs no signature, because clients look up routes. With `authenticationEnabled` only users of the brokers
-//! may do that, and their super users may administer their own clusters. Brokers always need the shared secret.
+//! Trusted hosts read without a signature, because clients look up routes. With `authenticationEnabled` only users of
+//! the brokers may do that, and their super users may administer their own clusters. Brokers always need the secret.
 
 use crate::on_demand;
 use crate::registry::Registry;
@@ -13,6 +13,7 @@ use node::audit::{self, Admission};
 use node::remoting::{Client, Connection, Handler, Reply};
 use proto::code::request::*;
 use proto::code::response;
+use proto::network::FOR_STRANGER;
 use proto::remoting::Frame;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ const CLUSTER: &str = "clusterName";
 /// Passes requests on to the registry, unless they need a signature and have no valid one.
 pub(crate) struct Guard {
     pub access: Access,
-    /// `None`: everybody may read.
+    /// `None`: all trusted hosts may read.
     pub users: Option<Arc<Users>>,
     pub registry: Registry,
     /// Asks brokers for the topics of [`on_demand`].
@@ -31,6 +32,9 @@ pub(crate) struct Guard {
 
 impl Handler for Guard {
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
+        if request.code == BATON_CHANGE_SECRET {
+            return self.access.change_secret(connection, request);
+        }
         let admission = if self.access.is_open() { Admission::Unsigned } else { Admission::Signed };
         match self.admit(connection, &request) {
             Ok(scope) => audit::logged(connection, request, admission, |it| self.execute(connection, it, scope)),
@@ -55,7 +59,12 @@ impl Guard {
             Some(users) if only_reads(request.code) || is_for_super_users(request.code) => {
                 return self.admit_user(users, connection, request);
             }
-            None if only_reads(request.code) => None,
+            None if request.ext.contains_key(FOR_STRANGER) => {
+                let why = "a proxy's client on another host needs a user: give the nameservers \
+                           `authenticationEnabled=true`, or add the client's network to the proxy's `trustedNetworks`";
+                Some(Frame::error(response::NO_PERMISSION, why))
+            }
+            None if only_reads(request.code) => self.access.refuse_stranger(connection, request),
             _ => self.access.refuse(connection, request),
         };
         refusal.map_or(Ok(Scope::Everywhere), Err)

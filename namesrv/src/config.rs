@@ -185,7 +185,7 @@ impl Config {
         let unbound = bind.parse::<std::net::IpAddr>().is_err();
         let unbound =
             unbound.then(|| format!("`bindAddress={bind}`: want an IP address of this host, or 0.0.0.0 for all"));
-        wrong.chain(unbound).chain(self.too_long()).chain(self.wrong_peer()).collect()
+        wrong.chain(unbound).chain(self.too_long()).chain(self.wrong_peer()).chain(self.access.problems()).collect()
     }
 
     /// A time of more than a day was meant in another unit, or would keep dead brokers in the routes for good.

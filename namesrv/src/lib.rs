@@ -29,7 +29,7 @@ use anyhow::Context;
 use node::access::Access;
 use node::clock::monotonic_ms;
 use node::grpc::WrongPort;
-use node::listener::{ExtraRoutes, Limits, Listener};
+use node::listener::{ExtraRoutes, Gate, Limits, Listener, Login};
 use node::remoting::{Client, ClientOptions};
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
@@ -72,30 +72,29 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
 
 /// Like [`start`], and serves `routes` over HTTP too.
 pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationToken) -> anyhow::Result<Running> {
-    let tls = node::tls::Tls::new(&config.tls)?;
+    let secret = config.access.secret().map_err(anyhow::Error::msg)?;
+    let tls = node::tls::Tls::new(&config.tls)?.with_secret(secret.clone())?;
     let kv_path = std::path::absolute(config.kv_path()).unwrap_or_else(|_| config.kv_path());
     let kv = saved::load_kv(&kv_path)?;
     let at = format!("{}:{}", config.bind_address, config.listen_port);
     let idle = Duration::from_secs(config.server_channel_max_idle_time_seconds.max(1));
-    let (access, credentials) = (&config.access, config.access.credentials());
-    let credentials =
-        credentials.map_err(|key| anyhow::anyhow!("`{key}` is missing: controllerAclEnable=true needs it"))?;
-    let users = match (config.rights(), &credentials) {
+    let (settings, checks_users) = (config.access.clone(), config.rights().is_some());
+    let users = match (config.rights(), &secret) {
+        (Some(rights), Some(secret)) => Some(Arc::new(Users::new(secret, rights))),
+        (None, None) if settings.demands_secret() => anyhow::bail!(settings.problems().join("; ")),
         (None, _) => None,
-        (Some(rights), Some(credentials)) => Some(Arc::new(Users::new(credentials, rights))),
         (Some(_), None) => anyhow::bail!(
-            "`authenticationEnabled=true` needs `controllerAccessKey` and `controllerSecretKey`: with them the \
-             nameserver asks the brokers for their users"
+            "`authenticationEnabled=true` needs `secretFile` or `controllerSecretKey`: with the secret the nameserver \
+             asks the brokers for their users"
         ),
     };
-    let options = ClientOptions {
-        credentials: credentials.clone(),
-        signing: access.signing(),
-        tls: tls.client,
-        ..ClientOptions::default()
-    };
-    let wanted = if users.is_some() { access.secret(credentials) } else { access.wanted(credentials) };
-    let access = Access::new(wanted, access.published().collect());
+    let options = tls.client_options(settings.signing());
+    let wanted = secret.filter(|_| checks_users || settings.demands_secret());
+    let access = Access::new(wanted, settings.published().collect()).with_tls(&tls);
+    let networks = settings.trusted_networks().map_err(anyhow::Error::msg)?.into();
+    let login =
+        users.clone().map(|users| Arc::new(move |name: &str, password: &str| users.has(name, password)) as Login);
+    let named = config.peers();
     let (warm, longest_wait) = (CancellationToken::new(), config.wait_seconds_for_service.saturating_mul(1000));
     let creates_topics = config.creates_topics.then(|| Client::new(options.clone()));
     let mut nameserver = rpc::Nameserver { config, kv: Arc::new(kv), started: monotonic_ms(), ..Default::default() };
@@ -103,11 +102,12 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let peers = join_peers(&mut nameserver, &options).await;
     let listener = Listener::bind(&at).await?.with_tls(tls.server).with_service(Arc::new(WrongPort(NO_GRPC)));
     let address = listener.local;
-    access.warn_if_open(address, "register brokers, lead clients to them and delete routes");
+    settings.check_start(address, named, None).await?;
     nameserver.apply_kv();
     let (registry, inbox) = registry::channel(nameserver);
     let http = routes.added_to(status::router(registry.clone(), warm.clone()));
-    let limits = Limits { idle, in_flight: CHANGES, ..Limits::default() };
+    let gate = Gate { networks, login, ..Gate::default() };
+    let limits = Limits { idle, in_flight: CHANGES, gate, ..Limits::default() };
     let mut tasks = vec![tokio::spawn(registry::run(inbox, stop.clone()))];
     tasks.push(tokio::spawn(warm_up::run(registry.clone(), longest_wait, warm, stop.clone())));
     tasks.extend(peers.map(|it| tokio::spawn(it.follow(registry.clone(), stop.clone()))));

@@ -23,6 +23,7 @@ pub(crate) struct Status {
     version: &'static str,
     bind_address: String,
     demands_secret: bool,
+    trusts_other_hosts: bool,
     pub(crate) uptime_ms: Millis,
     pub(crate) live_replicas: usize,
     /// Replicas in the routes that are connected only to peers, and those that are connected to no nameserver.
@@ -44,7 +45,8 @@ impl Status {
         Status {
             version: proto::VERSION_NAME,
             bind_address: nameserver.config.bind_address.clone(),
-            demands_secret: nameserver.config.access.controller_acl_enable || nameserver.config.rights().is_some(),
+            demands_secret: nameserver.config.access.demands_secret() || nameserver.config.rights().is_some(),
+            trusts_other_hosts: !nameserver.config.access.trusted_networks.is_empty(),
             uptime_ms: now.saturating_sub(nameserver.started),
             live_replicas: nameserver.table.live_replicas(),
             copied_replicas: nameserver.table.count_replicas(Source::Peer),

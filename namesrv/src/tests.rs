@@ -275,7 +275,7 @@ fn signer(name: &str, secret: &str, signing: Signing) -> Client {
 async fn a_nameserver_that_listens_on_all_addresses_accepts_a_signature_for_one_of_them() {
     let (dir, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
     let mut config = Config { listen_port: 0, rocketmq_home: dir.path().display().to_string(), ..Config::default() };
-    config.access.controller_acl_enable = true;
+    config.access.controller_acl_enable = Some(true);
     (config.access.controller_access_key, config.access.controller_secret_key) = ("key".into(), "secret".into());
     let running = super::start(config, stop.clone()).await.unwrap();
     let (broker, address) =

@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use auth::{Authorization, Caller, Directory, Received, Refusal, Rules, User, UserType, Whitelist};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use node::access::Secret;
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, Connection};
 use proto::code::{request, response};
@@ -43,10 +44,10 @@ enum Source {
 pub(crate) struct Users {
     /// For questions.
     reading: Rules,
-    /// Has only the user with which brokers and nameservers sign.
+    /// Has only the user whose password is the secret, if there is one.
     own: Directory,
     /// That user's name and password. Brokers do not tell it.
-    secret: (String, String),
+    secret: Option<(String, String)>,
     /// The users of each broker set, with its cluster. Equal ones are here once, because each costs a signature check.
     sets: ArcSwap<Vec<(String, Source, Directory)>>,
     unknown: Notify,
@@ -60,13 +61,21 @@ pub(crate) enum Scope {
 }
 
 impl Users {
-    pub(crate) fn new((name, secret): &(String, String), rights: Rights) -> Users {
+    pub(crate) fn new(secret: &Secret, rights: Rights) -> Users {
         // One nameserver serves several clusters. So only `Cluster:*` and `*` allow questions about all of them.
         let authorization = (rights == Rights::Needed).then(Authorization::default);
         let reading = Rules { authorization, open: Whitelist::default() };
-        let own = Directory::new(vec![User::new(name, secret, UserType::Super).info()], Vec::new()).unwrap_or_default();
-        let secret = (name.clone(), secret.clone());
+        let secret = secret.is_password().then(|| secret.credentials());
+        let own = secret.iter().map(|(name, password)| User::new(name, password, UserType::Super).info());
+        let own = Directory::new(own.collect(), Vec::new()).unwrap_or_default();
         Users { reading, own, secret, sets: ArcSwap::default(), unknown: Notify::new() }
+    }
+
+    /// Whether one broker set has such a user.
+    pub(crate) fn has(&self, name: &str, password: &str) -> bool {
+        let sets = self.sets.load();
+        let mut directories = sets.iter().map(|(_, _, directory)| directory).chain([&self.own]);
+        directories.any(|directory| directory.user(name).is_some_and(|user| user.has_password(password)))
     }
 
     /// Admits a question that a user with the necessary rights has signed. An `Err` is the refusal.
@@ -123,7 +132,7 @@ impl Users {
         let asking = async {
             let mut told = Told::new();
             loop {
-                ask(&registry, &client, &self.secret, &mut told).await;
+                ask(&registry, &client, self.secret.as_ref(), &mut told).await;
                 self.sets.store(Arc::new(with_clusters(&told, &registry)));
                 tokio::time::sleep(SOONEST).await;
                 let _asked_for = tokio::time::timeout(PERIOD, self.unknown.notified()).await;
@@ -145,7 +154,7 @@ fn closer(one: Refusal, other: Refusal) -> Refusal {
 
 /// The users of a set stay as they are while its master does not answer, or while it has none. Otherwise a failover
 /// would keep its clients from their routes. A slave may have older users, so it is asked only until a master is heard.
-async fn ask(registry: &Registry, client: &Client, secret: &(String, String), told: &mut Told) {
+async fn ask(registry: &Registry, client: &Client, secret: Option<&(String, String)>, told: &mut Told) {
     let sets = registry.replicas();
     told.retain(|set, _| sets.contains_key(set));
     let ask = async |(set, mut replicas): (String, BTreeMap<_, String>)| {
@@ -186,14 +195,18 @@ fn with_clusters(told: &Told, registry: &Registry) -> Vec<(String, Source, Direc
 }
 
 /// `None` if the master does not check users. Fails if it does not answer, or if its answer cannot be read.
-async fn users_of(client: &Client, secret: &(String, String), master: &str) -> Result<Option<Directory>, String> {
+async fn users_of(
+    client: &Client,
+    secret: Option<&(String, String)>,
+    master: &str,
+) -> Result<Option<Directory>, String> {
     let config = call(client, master, request::GET_BROKER_CONFIG).await?;
     if !checks_users(&String::from_utf8_lossy(&config)) {
         return Ok(None);
     }
     let users = list(client, master, request::AUTH_LIST_USER).await?;
     let acls = list(client, master, request::AUTH_LIST_ACL).await?;
-    Directory::listed(users, acls, Some(secret)).map(Some).map_err(|why| format!("{master}: {why}"))
+    Directory::listed(users, acls, secret).map(Some).map_err(|why| format!("{master}: {why}"))
 }
 
 /// Whether a broker with these `key=value` lines lets only its users change users. Other brokers keep users too.

@@ -3,10 +3,18 @@
 //! Baton's processes sign for one connection ([`proto::signature`]), RocketMQ's as in [`proto::acl`]. Each server
 //! decides which of its requests need a signature.
 
+mod keys;
+mod rotation;
+mod secret;
 mod settings;
+mod start;
 
-pub use settings::{JavaSignature, Secret, Settings};
+pub use keys::{Keys, OtherKey, Step};
+pub use rotation::SecretChange;
+pub use secret::{JavaSignature, Secret};
+pub use settings::{Settings, inner_credentials};
 
+use crate::listener::refuse_stranger;
 use crate::log_limiter::LogLimiter;
 use crate::remoting::server::PeerSigning;
 use crate::remoting::{Connection, canonical};
@@ -23,24 +31,19 @@ pub struct Access {
     wanted: Option<Secret>,
     /// Addresses (`host:port`) under which others reach this process, besides the address that a connection arrived at.
     names: Vec<String>,
+    offers_tls: bool,
     said: LogLimiter,
 }
 
 impl Access {
-    /// Without a secret no request needs a signature, as in RocketMQ.
+    /// Without a secret no request needs a signature, and strangers get nothing.
     pub fn new(wanted: Option<Secret>, names: Vec<String>) -> Access {
-        Access { wanted, names, said: LogLimiter::new() }
+        Access { wanted, names, offers_tls: false, said: LogLimiter::new() }
     }
 
-    /// Warns at the start if no secret is set and `listening` is not a loopback address. `anybody` says what any peer
-    /// can do then.
-    pub fn warn_if_open(&self, listening: SocketAddr, anybody: &str) {
-        if self.wanted.is_none() && !listening.ip().is_loopback() {
-            warn!(
-                "anybody who reaches {listening} can {anybody}: set controllerAclEnable=true, controllerAccessKey and \
-                 controllerSecretKey (docs/SECURITY.md)"
-            );
-        }
+    /// Peers that have the secret then cannot be made to use plain text.
+    pub fn with_tls(self, tls: &crate::tls::Tls) -> Access {
+        Access { offers_tls: tls.server.is_some() && tls.secret.is_some(), ..self }
     }
 
     /// Answers request 31030 (`BATON_CHALLENGE`); `None` for any other request. A peer that asked for a challenge must
@@ -50,8 +53,9 @@ impl Access {
             return None;
         }
         let (mut answer, mut remark) = (ChallengeResponse::default(), None);
-        match (command.header(), &self.wanted) {
+        match (command.header::<ChallengeRequest>(), &self.wanted) {
             (Err(why), _) => return Some(Frame::error(response::SYSTEM_ERROR, why.to_string())),
+            (Ok(asked), _) if self.offers_tls && asked.tried_tls == Some(true) => answer.offers_tls = Some(true),
             (Ok(_), None) => {}
             (Ok(_), Some(_)) if proto::signature::is_signed(command) => {
                 if let Some(refusal) = self.refuse(connection, command) {
@@ -76,7 +80,7 @@ impl Access {
         Some(Frame { remark, ..Frame::response(response::SUCCESS).with_header(&answer) })
     }
 
-    /// Whether everybody may send every request, because no secret is set.
+    /// Whether trusted hosts may send every request, because no secret is set.
     pub fn is_open(&self) -> bool {
         self.wanted.is_none()
     }
@@ -114,22 +118,38 @@ impl Access {
             dialled: asked.dialled,
             reached: asked.reached,
         };
-        Ok((challenge, Session::accepting(&secret.secret_key, secret.other_key.as_deref(), &agreed)))
+        let keys = secret.keys();
+        Ok((challenge, Session::accepting(&keys.current, keys.other(), &agreed)))
+    }
+
+    /// Like [`Access::refuse`], for a request that trusted hosts may send without a signature.
+    pub fn refuse_stranger(&self, connection: &Connection, request: &Frame) -> Option<Frame> {
+        let names_secret = |secret: &Secret| request.ext.get(proto::acl::ACCESS_KEY) == Some(&secret.access_key);
+        match connection.is_stranger() {
+            false => None,
+            true if self.has_asked_for_challenge(connection) || self.wanted.as_ref().is_some_and(names_secret) => {
+                self.refuse(connection, request)
+            }
+            true => Some(refuse_stranger(connection.source.ip())),
+        }
     }
 
     /// The refusal of a request without a valid signature; `None` if the request may be executed. Call this in order of
     /// arrival, because signed requests are numbered.
     pub fn refuse(&self, connection: &Connection, request: &Frame) -> Option<Frame> {
-        let Some(why) = self.wanted.as_ref()?.refusal(connection, request) else {
+        let Some(secret) = &self.wanted else {
+            return connection.is_stranger().then(|| refuse_stranger(connection.source.ip()));
+        };
+        let Some(why) = secret.refusal(connection, request) else {
             connection.trust();
             return None;
         };
         let peer = connection.source;
         self.said.log(|suppressed| warn!(%peer, code = request.code, why, suppressed, "refused a request"));
         let remark = format!(
-            "request {} needs a signature, and {why}: tools take accessKey and secretKey from \
+            "request {} needs a signature, and {why}: tools take the secret from their profile or \
              $ROCKETMQ_HOME/conf/tools.yml, Java brokers from innerClientAuthenticationCredentials, Baton from \
-             controllerAccessKey and controllerSecretKey",
+             secretFile or controllerSecretKey",
             request.code
         );
         Some(Frame::error(response::NO_PERMISSION, remark))
@@ -165,7 +185,7 @@ impl Secret {
             Some(given) if *given != self.access_key => {
                 Some(format!("its AccessKey `{}` is not the one wanted here", printable(given)))
             }
-            Some(_) if !self.accepted().any(|it| proto::acl::verify(request, it)) => {
+            Some(_) if !self.keys().accepted().any(|it| proto::acl::verify(request, it)) => {
                 Some("its Signature does not fit the secret".to_owned())
             }
             Some(_) if self.java == JavaSignature::Refused => {

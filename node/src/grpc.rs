@@ -6,16 +6,18 @@
 mod body;
 mod client;
 mod layers;
+mod refusal;
 mod upstream;
-mod wrong_port;
 
 pub use body::RequestMemory;
 pub use client::{Call, Client};
 pub use layers::greeting;
 pub(crate) use layers::with_pages;
+pub(crate) use refusal::Closed;
+pub use refusal::WrongPort;
 pub use upstream::{CallFailure, Upstream};
-pub use wrong_port::WrongPort;
 
+use crate::listener::Standing;
 use crate::remoting::server::{AddressShare, Turn};
 use crate::remoting::{Connection, Limits, OutputBudget};
 use body::{Arriving, Unread};
@@ -73,6 +75,7 @@ pub struct Peer {
     pub address: SocketAddr,
     pub source: SocketAddr,
     pub local: SocketAddr,
+    pub standing: Standing,
     /// Cancelled when the connection has closed.
     pub closed: CancellationToken,
     /// Cancelled when the server stops. The connection closes with its last call, so long ones have to end then.
@@ -90,6 +93,7 @@ impl Peer {
             address,
             source: address,
             local: address,
+            standing: Standing::Trusted,
             closed: CancellationToken::new(),
             graceful_stop: CancellationToken::new(),
             output: Arc::new(OutputBudget::new(usize::MAX)),
@@ -105,8 +109,8 @@ impl Peer {
     /// What stands for one client of this peer in the server's tables until it has `ended`, and the requests that the
     /// server makes of it.
     pub fn client(&self, ended: CancellationToken) -> (Arc<Connection>, mpsc::Receiver<Frame>) {
-        let Peer { address, source, local, graceful_stop, output, share, .. } = self.clone();
-        Connection::new((address, source), local, output, share.long_work(), ended, graceful_stop)
+        let Peer { address, source, local, standing, graceful_stop, output, share, .. } = self.clone();
+        Connection::new((address, source), local, standing, output, share.long_work(), ended, graceful_stop)
     }
 }
 

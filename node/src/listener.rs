@@ -6,6 +6,7 @@
 
 mod bind;
 mod connection_limit;
+mod gate;
 mod http;
 mod http_limit;
 mod preface;
@@ -15,6 +16,7 @@ pub mod socket_activation;
 mod starting;
 
 pub use bind::{BindError, bind_socket, is_of_this_host};
+pub use gate::{Gate, Login, Standing, refuse_stranger};
 pub use http::{ExtraRoutes, LocalAddress, PeerAddress};
 pub(crate) use http_limit::HttpConnections;
 pub use http_limit::HttpLimit;
@@ -26,7 +28,7 @@ pub use crate::remoting::Limits;
 use crate::remoting::server::AddressShare;
 use crate::remoting::{Connection, Handler, server};
 use crate::socket::{Rewound, Socket, unmapped};
-use crate::tls::{Grpc, ServerTls};
+use crate::tls::{Grpc, SecretTls, ServerTls};
 use connection_limit::{ConnectionLimit, ConnectionPermit, LimitReached};
 pub use connection_limit::{SharedConnections, file_limit, raise_file_limit};
 use http::Versions;
@@ -130,9 +132,9 @@ impl Listener {
     pub async fn while_starting<T>(&self, reason: &'static str, step: impl Future<Output = T>) -> T {
         let serving = Serving {
             server: Server::Starting(self.waiting.0.clone()),
-            http: Some(starting::health_checks(reason)),
+            trusted: Offer { http: Some(starting::health_checks(reason)), service: None },
+            strangers: Offer { http: Some(starting::health_checks(reason)), service: None },
             versions: self.http,
-            service: None,
             grpc: Grpc::NotServed,
             limits: Limits::default(),
             tls: self.tls.clone(),
@@ -160,13 +162,20 @@ impl Listener {
         let connections = TaskTracker::new();
         let (tls, graceful_stop) = (self.tls, self.graceful_stop);
         let (_, waiting) = self.waiting;
-        let pages = http.clone().filter(|_| self.grpc == Grpc::Preferred);
-        let service = self.service.map(|service| pages.into_iter().fold(service, grpc::with_pages));
+        let offer = |http: Option<axum::Router>, service: Option<Arc<dyn grpc::Service>>| {
+            let pages = http.clone().filter(|_| self.grpc == Grpc::Preferred);
+            Offer { http, service: service.map(|service| pages.into_iter().fold(service, grpc::with_pages)) }
+        };
+        let gate = &limits.gate;
+        let guarded = |service: Arc<dyn grpc::Service>| match gate.checks_calls {
+            true => service,
+            false => Arc::new(grpc::Closed(gate::logged_cure)),
+        };
         let serving = Serving {
             server: Server::Started(handler),
-            http,
+            strangers: offer(http.clone().map(|pages| gate.guarding(pages)), self.service.clone().map(guarded)),
+            trusted: offer(http, self.service),
             versions: self.http,
-            service,
             grpc: self.grpc,
             limits,
             tls: tls.clone(),
@@ -205,15 +214,22 @@ async fn follow_files(tls: Option<&ServerTls>) {
 #[derive(Clone)]
 struct Serving {
     server: Server,
-    http: Option<axum::Router>,
+    trusted: Offer,
+    strangers: Offer,
     versions: Versions,
-    service: Option<Arc<dyn grpc::Service>>,
     grpc: Grpc,
     limits: Limits,
     tls: Option<Arc<ServerTls>>,
     local: SocketAddr,
     stop: CancellationToken,
     graceful_stop: CancellationToken,
+}
+
+/// What a peer gets besides remoting.
+#[derive(Clone)]
+struct Offer {
+    http: Option<axum::Router>,
+    service: Option<Arc<dyn grpc::Service>>,
 }
 
 /// Who takes the connections.
@@ -337,11 +353,10 @@ impl ConnectionLimits {
     }
 }
 
-/// Reads `trustedProxies`. An error names the wrong entry.
-pub fn trusted_proxies(text: &str) -> Result<Vec<Network>, String> {
-    let mistake = |entry| {
-        format!("`trustedProxies`: `{}`: want an IP address, or a network such as 10.0.0.0/24", proto::printable(entry))
-    };
+/// Reads the value of a key that lists networks. An error names the wrong entry.
+pub fn networks(key: &str, text: &str) -> Result<Vec<Network>, String> {
+    let mistake =
+        |entry| format!("`{key}`: `{}`: want an IP address, or a network such as 10.0.0.0/24", proto::printable(entry));
     crate::properties::list(text).map(|entry| Network::parse(entry).ok_or_else(|| mistake(entry))).collect()
 }
 
@@ -408,15 +423,19 @@ impl Serving {
             return drop(waiting.send(Waiting { opened, peer }).await);
         }
         let Opened { socket, preface: opening, local } = opened;
-        if let Some(service) = self.service.clone().filter(|_| opening.is_http2()) {
+        let has_secret = matches!(&socket, Socket::Tls(stream) if SecretTls::is_used(stream.get_ref().1));
+        let standing = if has_secret { Standing::Trusted } else { self.limits.gate.standing(peer.ip(), local.ip()) };
+        let offer = if standing == Standing::Trusted { &self.trusted } else { &self.strangers };
+        if let Some(service) = offer.service.clone().filter(|_| opening.is_http2()) {
             let (closed, graceful_stop) = (self.stop.child_token(), self.graceful_stop.clone());
             let (address, output) = (opening.peer.unwrap_or(peer), share.output(&self.limits.output));
             let number = grpc::Peer::next_number();
-            let peer = grpc::Peer { number, address, source: peer, local, closed, graceful_stop, output, share };
+            let peer =
+                grpc::Peer { number, address, source: peer, local, standing, closed, graceful_stop, output, share };
             let io = http::with_write_timeout(socket, opening.input);
             return Box::pin(grpc::serve(io, service, peer, &self.limits)).await;
         }
-        match (opening.protocol, &self.http, &self.server) {
+        match (opening.protocol, &offer.http, &self.server) {
             (Protocol::Http, Some(router), _) => {
                 let header = self.limits.opening.min(self.limits.idle);
                 if self.until_silent(share.http().prepay(HTTP_CONNECTION)).await.is_some() {
@@ -440,6 +459,7 @@ impl Serving {
                 let (connection, outbound) = Connection::new(
                     peers,
                     local,
+                    standing,
                     output,
                     share.long_work(),
                     self.stop.child_token(),

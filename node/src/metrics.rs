@@ -64,11 +64,14 @@ impl Gauges {
         self.0.register(name, help.trim_end_matches('.'), family);
     }
 
-    /// Adds the memory and the open files of this process, under the names that Prometheus' own clients use, and what
-    /// its log has dropped.
+    /// Adds the memory and the open files of this process, under the names that Prometheus' own clients use, what its
+    /// log has dropped, and when its certificates expire.
     pub fn process(&mut self) {
         let dropped = ConstCounter::new(crate::telemetry::dropped_lines());
         self.0.register("baton_log_lines_dropped", "Log lines that stderr did not take", dropped);
+        if let Some(time) = crate::tls::first_expiry() {
+            self.one("baton_certificate_expiry_timestamp_seconds", "When the first certificate expires", time as f64);
+        }
         if let Some(bytes) = resident_bytes() {
             self.one("process_resident_memory_bytes", "Memory in use by this process", bytes);
         }

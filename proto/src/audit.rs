@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Fields of headers and of JSON bodies that say what is changed.
-const SHOWN: [&str; 41] = [
+const SHOWN: [&str; 42] = [
     "accessKey",
     "action",
     "actions",
@@ -44,6 +44,7 @@ const SHOWN: [&str; 41] = [
     "retire",
     "sourceIps",
     "srcGroup",
+    "step",
     "subject",
     "timestamp",
     "topic",
@@ -73,6 +74,7 @@ pub fn action(request: &Frame) -> Option<&'static str> {
         UPDATE_AND_CREATE_TOPIC_LIST => "updateTopicList",
         DELETE_TOPIC_IN_BROKER | DELETE_TOPIC_IN_NAMESRV => "deleteTopic",
         BATON_UNDELETE_TOPIC => "undeleteTopic",
+        BATON_CHANGE_SECRET => "rotate-secret",
         UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => "updateSubGroup",
         UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST => "updateSubGroupList",
         DELETE_SUBSCRIPTIONGROUP => "deleteSubGroup",

@@ -212,6 +212,8 @@ pub mod request {
     pub const BATON_DELETE_OFFSETS: i32 = 31029;
     /// Baton, to every process on a new connection: return what [`crate::signature`] needs to sign for the connection.
     pub const BATON_CHALLENGE: i32 = 31030;
+    /// Baton, operator to every server: take one step towards another shared secret.
+    pub const BATON_CHANGE_SECRET: i32 = 31031;
     /// Baton, replica to master: keep a popped message invisible for another time, under the same receipt handle.
     pub const BATON_RENEW_MESSAGE: i32 = 31040;
     /// Baton, replica to master: make a popped message a dead letter of its group.

@@ -25,12 +25,15 @@ pub struct Config {
     /// While a broker set has no master, the proxy holds a request for this long, then refuses it. Clients give up
     /// after 3000 ms. Unit: ms.
     pub forward_hold_millis: u64,
+    /// The user as whom the proxy asks for brokers and their roles, as `{"accessKey":"…","secretKey":"…"}`. It needs
+    /// no rights. Default: none.
+    pub inner_client_authentication_credentials: String,
     // # Clients
     /// The address on which all ports listen.
     pub bind_address: String,
     /// The port for gRPC clients. It also serves health checks and metrics.
     pub grpc_server_port: u16,
-    /// Clients get only brokers that check users.
+    /// Clients get only brokers that check users. The proxy then also serves hosts outside `trustedNetworks`.
     pub authentication_enabled: bool,
     /// Load balancers whose PROXY headers name the real client, as addresses or networks separated by `;`. Default:
     /// none.
@@ -67,6 +70,7 @@ impl Default for Config {
             cluster: String::new(),
             broker_addr: String::new(),
             forward_hold_millis: 2_500,
+            inner_client_authentication_credentials: String::new(),
             bind_address: "0.0.0.0".to_owned(),
             grpc_server_port: GRPC_PORT,
             authentication_enabled: false,
@@ -100,13 +104,18 @@ impl Config {
             let hold = self.forward_hold_millis;
             problems.push(format!("`forwardHoldMillis={hold}`: want milliseconds, at most {LONGEST_HOLD}"));
         }
-        problems.extend(self.trusted_networks().err());
-        problems.extend(self.access.credentials().err().map(|key| format!("`{key}` is missing")));
+        problems.extend(self.trusted_proxies().err());
+        problems.extend(self.user().err());
+        problems.extend(self.access.problems());
         problems
     }
 
-    pub(crate) fn trusted_networks(&self) -> Result<Vec<Network>, String> {
-        node::listener::trusted_proxies(&self.trusted_proxies)
+    pub(crate) fn user(&self) -> Result<Option<(String, String)>, String> {
+        node::access::inner_credentials(&self.inner_client_authentication_credentials)
+    }
+
+    pub(crate) fn trusted_proxies(&self) -> Result<Vec<Network>, String> {
+        node::listener::networks("trustedProxies", &self.trusted_proxies)
     }
 
     pub(crate) fn listen_address(&self, port: u16) -> String {

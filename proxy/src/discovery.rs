@@ -104,7 +104,7 @@ fn cluster_info(answer: Frame) -> Result<ClusterInfo, String> {
     match answer.code {
         response::SUCCESS => proto::json::from_slice(&answer.body).map_err(|error| error.to_string()),
         response::NO_PERMISSION => {
-            Err(format!("{remark} Give the proxy `controllerAccessKey` and `controllerSecretKey`"))
+            Err(format!("{remark} Give the proxy a user in `innerClientAuthenticationCredentials`"))
         }
         code => Err(format!("code {code}: {remark}")),
     }

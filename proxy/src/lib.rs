@@ -25,13 +25,15 @@ mod stop;
 
 pub use config::{Config, GRPC_PORT, REMOTING_PORT, RemotingConfig};
 
+use anyhow::Context;
 use forwarding::driver::Environment;
 use forwarding::masters::Masters;
 use listeners::Listeners;
 use nameservers::Nameservers;
 use node::grpc::Service;
 use node::log_limiter::LogLimiter;
-use node::remoting::{Client, ClientOptions};
+use node::properties::list;
+use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::{ClientTls, Tls};
 use observe::Metrics;
 use own_topics::OwnTopics;
@@ -45,9 +47,12 @@ use tokio_util::sync::CancellationToken;
 /// What all connections share.
 struct Proxy {
     config: Config,
-    /// Has no credentials, because the requests that it passes on are its clients'.
+    /// Signs nothing, because the requests that it passes on are its clients'.
     client: Client,
+    /// For gRPC.
     tls: Option<ClientTls>,
+    /// See [`Config::inner_client_authentication_credentials`].
+    user: Option<(String, String)>,
     nameservers: Nameservers,
     masters: Arc<Masters>,
     environment: Environment,
@@ -96,13 +101,30 @@ pub async fn start(
     grpc_service: Option<Arc<dyn Service>>,
     stop: CancellationToken,
 ) -> anyhow::Result<Running> {
-    let tls = Tls::new(&config.tls)?;
+    let secret = config.access.secret().map_err(anyhow::Error::msg)?;
+    // A separate proxy's `controllerSecretKey` may be any user's password, with which nothing can be encrypted.
+    let (secret, password) = match secret {
+        Some(secret) if secret.is_password() && grpc_service.is_none() => (None, Some(secret.credentials())),
+        secret => (secret, None),
+    };
+    let tls = Tls::new(&config.tls)?.with_secret(secret)?;
+    let user = config.user().map_err(anyhow::Error::msg)?;
+    let own = match user.clone() {
+        Some(user) => ClientOptions { credentials: Some(user), secret: None, ..tls.client_options(Signing::RocketMq) },
+        None => ClientOptions { credentials: password, ..tls.client_options(config.access.signing()) },
+    };
+    if grpc_service.is_none() && !config.authentication_enabled {
+        let listening = node::resolver::resolve(&config.listen_address(0)).await?;
+        let named = list(&config.namesrv_addr).chain(list(&config.broker_addr)).map(str::to_owned);
+        config.access.check_start(*listening.first().context("`bindAddress` has no address")?, named, None).await?;
+    }
     let ports = Ports::new(&config.remoting).map_err(anyhow::Error::msg)?;
-    let client = Client::new(ClientOptions { tls: tls.client.clone(), ..ClientOptions::default() });
-    let masters = Masters::new(&client, config.forward_hold_millis);
+    let client = Client::new(tls.client_options(Signing::Unsigned));
+    let own = Client::new(own);
+    let masters = Masters::new(if user.is_some() { &own } else { &client }, config.forward_hold_millis);
     let environment = Environment::new(masters.subscribe(), Arc::default(), config.forward_hold_millis);
     let proxy = Arc::new(Proxy {
-        nameservers: Nameservers::new(&config, &client, tls.client.clone()),
+        nameservers: Nameservers::new(&config, &client, own),
         listeners: Listeners::new(
             &config,
             |proxy, set| Arc::new(remoting::Port { proxy, set }),
@@ -110,7 +132,8 @@ pub async fn start(
             grpc_service,
             stop.clone(),
         )?,
-        tls: tls.client,
+        tls: tls.client.or(tls.secret.map(Into::into)),
+        user,
         ports: Mutex::new(ports),
         access_addresses: AccessAddresses::parse(&config.remoting.remoting_access_addr).map_err(anyhow::Error::msg)?,
         own_topics: OwnTopics::default(),

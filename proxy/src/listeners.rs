@@ -4,7 +4,7 @@ use crate::config::Config;
 use crate::ports::vip_port;
 use crate::{Proxy, observe};
 use node::grpc::Service;
-use node::listener::{BindError, Limits, Listener};
+use node::listener::{BindError, Gate, Limits, Listener, Login};
 use node::remoting::Handler;
 use node::tls::ServerTls;
 use std::net::SocketAddr;
@@ -40,8 +40,14 @@ impl Listeners {
         grpc_service: Option<Arc<dyn Service>>,
         stop: CancellationToken,
     ) -> anyhow::Result<Listeners> {
-        let trusted_proxies = config.trusted_networks().map_err(anyhow::Error::msg)?.into();
-        let limits = Limits { trusted_proxies, descriptors: 2, ..Limits::default() };
+        let trusted_proxies = config.trusted_proxies().map_err(anyhow::Error::msg)?.into();
+        let networks = config.access.trusted_networks().map_err(anyhow::Error::msg)?.into();
+        // The proxy knows no user but its own.
+        let user = config.user().map_err(anyhow::Error::msg)?;
+        let user = user.map(|(name, password)| config.access.fixed_secret(&name, &password));
+        let login = user.map(|user| Arc::new(move |name: &str, password: &str| user.is_login(name, password)) as Login);
+        let gate = Gate { networks, login, checks_calls: config.authentication_enabled, ..Gate::default() };
+        let limits = Limits { trusted_proxies, gate, descriptors: 2, ..Limits::default() };
         Ok(Listeners {
             new_handler,
             tls,

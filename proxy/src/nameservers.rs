@@ -4,8 +4,7 @@ use crate::config::Config;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use node::remoting::{CallError, Client, ClientOptions};
-use node::tls::ClientTls;
+use node::remoting::{CallError, Client};
 use proto::code::response;
 use proto::remoting::Frame;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,13 +27,11 @@ pub struct Nameservers {
 }
 
 impl Nameservers {
-    pub fn new(config: &Config, unsigned: &Client, tls: Option<ClientTls>) -> Nameservers {
-        let credentials = config.access.credentials().unwrap_or_default();
-        let options = ClientOptions { credentials, signing: config.access.signing(), tls, ..ClientOptions::default() };
+    pub fn new(config: &Config, unsigned: &Client, signed: Client) -> Nameservers {
         Nameservers {
             addresses: node::properties::list(&config.namesrv_addr).map(str::to_owned).collect(),
             unsigned: unsigned.with_own_connections(),
-            signed: Client::new(options),
+            signed,
             preferred: AtomicUsize::new(0),
         }
     }

@@ -162,5 +162,6 @@ pub fn report(proxy: &Proxy) -> ProxyReport {
 /// The problems that only an operator can mend.
 pub fn problems_of_setup(proxy: &Proxy) -> Vec<String> {
     let of_discovery = proxy.metrics.discovery_problem.lock().clone();
-    of_discovery.into_iter().chain(proxy.ports.lock().problems()).collect()
+    let of_certificate = node::tls::first_expiry().and_then(|it| node::tls::expiry_warning(it, node::clock::wall_ms()));
+    of_discovery.into_iter().chain(proxy.ports.lock().problems()).chain(of_certificate).collect()
 }

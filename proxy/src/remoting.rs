@@ -21,6 +21,7 @@ use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
 use proto::code::{request, response};
 use proto::header::{MSG_REGION, TRACE_ON};
+use proto::network::FOR_STRANGER;
 use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,6 +90,11 @@ fn reads_messages(code: i32) -> bool {
 
 impl Handler for Port {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
+        // Brokers and nameservers see the proxy's address, which they may trust.
+        if connection.is_stranger() && !self.proxy.config.authentication_enabled {
+            return Reply::Now(node::listener::refuse_stranger(connection.source.ip()));
+        }
+        let marked = |it: Frame| if connection.is_stranger() { it.with_ext(FOR_STRANGER, true) } else { it };
         let settings = &self.proxy.config.remoting;
         if settings.remoting_listen_port == 0 {
             let why = "this mqproxy serves only gRPC (`remotingListenPort=0`): give this client a nameserver's address";
@@ -99,9 +105,9 @@ impl Handler for Port {
             Some(Destination::BrokerSet(treatment)) => self.serve_as_broker(connection, command, treatment),
             Some(Destination::AnyNameserver) => {
                 let client = Arrival { from: connection.peer.ip(), reached: connection.local };
-                Reply::Later(route::ask(proxy, client, command).boxed())
+                Reply::Later(route::ask(proxy, client, marked(command)).boxed())
             }
-            Some(Destination::AllNameservers) => Reply::Later(route::change(proxy, command).boxed()),
+            Some(Destination::AllNameservers) => Reply::Later(route::change(proxy, marked(command)).boxed()),
             None => Reply::Now(not_for_applications(command.code)),
         }
     }

@@ -29,6 +29,7 @@ use std::sync::{Mutex, PoisonError};
 pub const CLIENT: &str = "client";
 /// A hardware address that no host has.
 const NOWHERE: &str = "02:ba:70:ff:ff:ff";
+pub const TRUSTED_NETWORKS: &str = "BATON_TRUSTED_NETWORKS";
 const PREFIX: &str = "baton-";
 
 #[derive(Debug)]
@@ -113,11 +114,11 @@ impl Network {
         &self.host(host).ip
     }
 
-    /// Returns a command that runs `program` on that host.
+    /// Returns a command that runs `program` on that host. A server that it starts trusts all hosts here.
     pub fn command(&self, host: &str, program: &Path) -> Command {
         let namespace = self.host(host).namespace.as_ref().expect("the client's processes need no other namespace");
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", namespace]).arg(program);
+        command.args(["netns", "exec", namespace]).arg(program).env(TRUSTED_NETWORKS, "198.18.0.0/15");
         command
     }
 

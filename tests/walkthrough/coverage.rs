@@ -5,10 +5,9 @@ use crate::{DEPLOYMENT, OPERATING, README, blocks};
 use std::path::Path;
 
 /// How each block begins that no test types, and why.
-const CANNOT_BE_TYPED: [(&str, &str); 4] = [
+const CANNOT_BE_TYPED: [(&str, &str); 3] = [
     ("brokerIP1=10.244.1.7", "these are lines of a file, with the addresses of other networks"),
     ("mqbench send", "it loads the machine for half a minute, and kills a process that the reader names"),
-    ("chown baton:", "it needs the Debian package, and systemd as init"),
     ("python3 -m venv", "it fetches the SDK, with which examples.rs runs the same program"),
 ];
 

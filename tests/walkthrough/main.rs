@@ -11,6 +11,7 @@ mod one_machine;
 mod procedures;
 mod production;
 mod security;
+mod strangers;
 mod terminal;
 
 use baton_tests::cluster::{FIXED_HEARTBEATS, free_broker_port, free_port, free_proxy_port};

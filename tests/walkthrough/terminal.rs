@@ -1,6 +1,7 @@
 //! A shell in a folder of its own. Its variables persist between commands, and servers keep running in the background.
 
 use baton_tests::java::Java;
+use baton_tests::netns::{Network, TRUSTED_NETWORKS};
 use baton_tests::process::{Process, binary};
 use baton_tests::{TIMEOUT, ask_within, started_again};
 use std::path::{Path, PathBuf};
@@ -47,11 +48,21 @@ pub struct Terminal {
 
 impl Terminal {
     pub fn open(parent: &Path, name: &str) -> Terminal {
+        Terminal::open_with(Command::new("bash"), parent, name)
+    }
+
+    /// On the host with this name, which trusts nobody.
+    pub fn open_on(network: &Network, parent: &Path, name: &str) -> Terminal {
+        let mut bash = network.command(name, Path::new("unshare"));
+        bash.args(["--mount", "--propagation", "private", "bash"]).env_remove(TRUSTED_NETWORKS);
+        Terminal::open_with(bash, parent, name)
+    }
+
+    fn open_with(mut bash: Command, parent: &Path, name: &str) -> Terminal {
         let folder = parent.join(name);
         std::fs::create_dir_all(&folder).expect("a folder");
         let programs = binary("mqadmin").parent().expect("the programs' folder").display().to_string();
         let path = std::env::var("PATH").unwrap_or_default();
-        let mut bash = Command::new("bash");
         bash.args(["--noprofile", "--norc"]).current_dir(&folder);
         // The user's own settings must not reach the shell.
         bash.env("PATH", format!("{programs}:{path}")).env("HOME", &folder).env_remove("NAMESRV_ADDR");

@@ -12,16 +12,20 @@ const LONGEST_ANSWER: u64 = 4096;
 
 #[derive(Debug, clap::Args)]
 pub struct HealthArgs {
-    /// Such as http://127.0.0.1:10911/health/in-sync. With https any certificate is accepted, as by Kubernetes' probes
+    /// Such as http://127.0.0.1:10911/health/in-sync. With https the profile's authority is trusted, or the system's
     #[allow(rustdoc::bare_urls)]
     url: String,
+    /// Accept any certificate, as Kubernetes' probes do
+    #[arg(long)]
+    insecure: bool,
 }
 
-pub async fn health(HealthArgs { url }: HealthArgs) -> anyhow::Result<()> {
+pub async fn health(HealthArgs { url, insecure }: HealthArgs) -> anyhow::Result<()> {
     let parts = url.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.split_at(rest.find('/')?))));
     let (tls, (address, path)) = match parts.filter(|_| url.bytes().all(|it| it.is_ascii_graphic())) {
         Some(("http", rest)) => (None, rest),
-        Some(("https", rest)) => (ClientTls::from_file(None)?, rest),
+        Some(("https", rest)) if insecure => (ClientTls::insecure()?, rest),
+        Some(("https", rest)) => (super::profile()?.trust()?.or(ClientTls::from_file(None)?), rest),
         _ => bail!("`{url}`: want a URL such as http://127.0.0.1:10911/health/ready"),
     };
     let answer = tokio::time::timeout(TIMEOUT, http::fetch(address, path, tls.as_ref(), LONGEST_ANSWER)).await;

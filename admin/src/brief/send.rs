@@ -33,9 +33,15 @@ fn property(text: &str) -> Result<(String, String), &'static str> {
 
 pub async fn send(args: SendArgs) -> anyhow::Result<()> {
     let (admin, cluster) = args.common.connect().await?;
-    ensure!(!cluster.broker_addr_table.is_empty(), "no broker is registered at {}: start one", args.common.namesrv);
-    let client::AdminOptions { namesrv, credentials, tls, .. } = admin.options().clone();
-    let options = ProducerOptions { namesrv, credentials, tls, ..ProducerOptions::default() };
+    let client::AdminOptions { namesrv, broker_credentials: credentials, tls, .. } = admin.options().clone();
+    ensure!(!cluster.broker_addr_table.is_empty(), "no broker is registered at {}: start one", namesrv.join(";"));
+    let options = ProducerOptions {
+        namesrv,
+        credentials,
+        signing: admin.options().broker_signing(),
+        tls,
+        ..ProducerOptions::default()
+    };
     let (largest, producer) = (options.max_message_size as u64, Producer::start(options));
     if let Some(body) = &args.body {
         return args.report(&producer.send(&args.message(body.as_bytes())).await?);

@@ -59,7 +59,7 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
     status.problems.extend(status.brokers.is_empty().then(|| "no broker is registered".to_owned()));
     status.problems.dedup();
     print(&if args.common.json { serde_json::to_string(&status)? + "\n" } else { status.text() })?;
-    let (problems, namesrv) = (status.problems.join("; "), &args.common.namesrv);
+    let (problems, namesrv) = (status.problems.join("; "), admin.namesrv().join(";"));
     anyhow::ensure!(problems.is_empty(), "{problems}; `mqadmin doctor -n '{namesrv}'` looks for the cause");
     Ok(())
 }

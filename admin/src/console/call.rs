@@ -46,7 +46,7 @@ impl Caller {
     pub async fn execute(&self, call: Call, trends: &trends::Cache) -> Answer<Bytes> {
         let answer = match call {
             Call::Cluster => return Ok(self.topology.json.clone()),
-            Call::Trends => return Ok(trends.get(&self.topology, self.tls.as_ref()).await),
+            Call::Trends => return Ok(trends.get(&self.topology, &self.options).await),
             Call::SignIn => in_time(self.sign_in()).await,
             Call::Topics(listing) => in_time(topics::list(self, &listing)).await,
             Call::Topic { topic } => in_time(topics::one(self, &topic)).await,

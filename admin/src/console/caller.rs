@@ -5,7 +5,6 @@ use super::{Failure, Options, TIMEOUT};
 use crate::mqadmin::commands::any_address;
 use axum::http::StatusCode;
 use client::{Admin, AdminOptions, Signing};
-use node::tls::ClientTls;
 use proto::code::request;
 use proto::remoting::Frame;
 use serde::Deserialize;
@@ -25,7 +24,7 @@ pub(super) struct Credentials {
 pub(super) struct Caller {
     pub admin: Admin,
     pub topology: Arc<Topology>,
-    pub tls: Option<ClientTls>,
+    pub options: Options,
     pub peer: SocketAddr,
     /// `None` also if no broker would check the name.
     pub user: Option<String>,
@@ -52,12 +51,12 @@ impl Caller {
             broker_credentials: credentials.clone(),
             credentials,
             signing: Signing::RocketMq,
-            tls: tls.clone(),
+            tls,
             ..AdminOptions::default()
         });
         let admin = admin.on_behalf_of(peer.ip(), topology.brokers().map(|it| it.address.clone()).collect());
         let user = user.map(|it| it.name).filter(|_| topology.brokers().any(Server::checks_users));
-        Ok(Caller { admin, topology, tls, peer, user })
+        Ok(Caller { admin, topology, options: options.clone(), peer, user })
     }
 
     /// Tries the password with a request that needs no right. Each set has its own users, and one is enough.

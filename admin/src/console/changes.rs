@@ -128,7 +128,7 @@ async fn switch_over(caller: &Caller, wanted: &Switchover) -> Answer {
     // Then only a firewall keeps the brokers' users from the controllers, and the console must not lead around it.
     if !is_open && leader.status["demandsSecret"] != true && topology.own().kind != Kind::Controller {
         return Err(Failure::forbidden(
-            "The controllers check nobody. Use the console on a controller's port, or set `controllerAclEnable=true`.",
+            "The controllers check nobody. Use the console on a controller's port, or give them a secret.",
         ));
     }
     let credentials = secret.clone().map(|it| (it.name, it.password));

@@ -48,7 +48,7 @@ pub(super) async fn one(caller: &Caller, group: &str) -> Answer {
     answer["clients"] = json!(progress.connection.connection_set.iter().take(DETAILS).collect::<Vec<_>>());
     answer["deadLetters"] = dead_letters(caller, group).await;
     if validate_group(group).is_ok() {
-        answer["trends"] = json!(trends::of_cluster(&caller.topology, caller.tls.as_ref(), Some(group)).await);
+        answer["trends"] = json!(trends::of_cluster(&caller.topology, &caller.options, Some(group)).await);
     }
     answer["retries"] = settings.retry_max_times.into();
     Ok(answer)

@@ -2,7 +2,6 @@
 //! another one names. No address comes from a browser.
 
 use super::Options;
-use crate::mqbench::http;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{Request, Uri};
@@ -82,7 +81,8 @@ impl Server {
     fn is_open(&self) -> bool {
         let listens = self.status["bindAddress"].as_str().unwrap_or(&self.address);
         let registers = self.kind != Kind::Broker && self.error.is_none();
-        registers && self.status["demandsSecret"] != true && !listens.starts_with("127.")
+        let is_reached = self.status["trustsOtherHosts"] != false && !listens.starts_with("127.");
+        registers && self.status["demandsSecret"] != true && is_reached
     }
 
     pub fn checks_users(&self) -> bool {
@@ -187,7 +187,7 @@ impl Cache {
             let controllers = last.iter().flat_map(|it| it.0.all(Kind::Controller)).filter(|it| it.error.is_none());
             named.extend(controllers.map(|it| (it.kind, it.address.clone())));
         }
-        let topology = Arc::new(Topology::new(discover(own, named, options.tls.as_ref()).await, at_ms, options));
+        let topology = Arc::new(Topology::new(discover(own, named, options).await, at_ms, options));
         let expires = Instant::now() + FRESH_FOR + REST_PER_SERVER * topology.servers.len() as u32;
         *self.last.lock() = Some((topology.clone(), expires));
         topology
@@ -206,12 +206,13 @@ impl Cache {
     }
 }
 
-async fn discover(own: Server, mut named: Vec<(Kind, String)>, tls: Option<&ClientTls>) -> Vec<Server> {
+async fn discover(own: Server, mut named: Vec<(Kind, String)>, options: &Options) -> Vec<Server> {
     let (deadline, connections) = (Instant::now() + DEADLINE, &Semaphore::new(CONNECTIONS));
     let memory = &Semaphore::new(MEMORY);
     let ask = |kind, address: String| async move {
         let _connection = connections.acquire().await;
-        let status = timeout_at(deadline.min(Instant::now() + TIMEOUT), status_of(kind, &address, tls, memory)).await;
+        let status =
+            timeout_at(deadline.min(Instant::now() + TIMEOUT), status_of(kind, &address, options, memory)).await;
         let status = status.unwrap_or_else(|_| Err("no answer in time".to_owned()));
         Server { kind, address, error: status.as_ref().err().cloned(), status: status.unwrap_or_default() }
     };
@@ -230,8 +231,8 @@ async fn discover(own: Server, mut named: Vec<(Kind, String)>, tls: Option<&Clie
     }
 }
 
-async fn status_of(kind: Kind, address: &str, tls: Option<&ClientTls>, memory: &Semaphore) -> Result<Value, String> {
-    let body = http::fetch(address, PATH, tls, kind.limits().1).await.map_err(|it| it.to_string())?;
+async fn status_of(kind: Kind, address: &str, options: &Options, memory: &Semaphore) -> Result<Value, String> {
+    let body = options.fetch(address, PATH, kind.limits().1).await.map_err(|it| it.to_string())?;
     let size: usize = body.iter().flatten().map(|it| if b",[{".contains(it) { VALUE } else { 1 }).sum();
     memory.try_acquire_many(size as u32).map_err(|_| "the statuses are too large for the console")?.forget();
     let status = body.and_then(|it| serde_json::from_slice(&it).ok()).filter(|it| Kind::of(it) == Some(kind));

@@ -1,11 +1,10 @@
 //! Joins the brokers' last hour into that of the cluster, for the graphs.
 
+use super::Options;
 use super::topology::{Server, Topology};
-use crate::mqbench::http;
 use axum::body::Bytes;
 use futures_util::{StreamExt, stream};
 use node::clock::wall_ms;
-use node::tls::ClientTls;
 use proto::body::{TREND_PERIOD_MS, TrendSample};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -42,21 +41,21 @@ pub(super) struct Point {
 pub(super) struct Cache(Mutex<Option<(Bytes, Instant)>>);
 
 impl Cache {
-    pub async fn get(&self, topology: &Topology, tls: Option<&ClientTls>) -> Bytes {
+    pub async fn get(&self, topology: &Topology, options: &Options) -> Bytes {
         let mut last = self.0.lock().await;
         if let Some((json, _)) = last.as_ref().filter(|(_, expires)| *expires > Instant::now()) {
             return json.clone();
         }
-        let json = Bytes::from(proto::json::to_vec(&of_cluster(topology, tls, None).await));
+        let json = Bytes::from(proto::json::to_vec(&of_cluster(topology, options, None).await));
         last.insert((json, Instant::now() + FRESH_FOR)).0.clone()
     }
 }
 
 /// With a `group`, whose name has to be valid, the lag is that group's. Brokers that do not answer are left out.
-pub(super) async fn of_cluster(topology: &Topology, tls: Option<&ClientTls>, group: Option<&str>) -> Vec<Point> {
+pub(super) async fn of_cluster(topology: &Topology, options: &Options, group: Option<&str>) -> Vec<Point> {
     let path = &group.map_or("/trends.json".to_owned(), |group| format!("/trends.json?group={group}"));
     let ask = async |broker: &Server| {
-        let body = timeout(TIMEOUT, http::fetch(&broker.address, path, tls, MOST_BYTES)).await.ok()?.ok()??;
+        let body = timeout(TIMEOUT, options.fetch(&broker.address, path, MOST_BYTES)).await.ok()?.ok()??;
         Some((
             broker.status["brokerName"].to_string(),
             of_last_hour(&serde_json::from_slice::<Vec<_>>(&body).ok()?, wall_ms()),

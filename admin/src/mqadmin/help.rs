@@ -7,8 +7,8 @@ const WIDTH: usize = 110;
 pub const BEFORE_COMMANDS: &str = "
 Options of Baton, before the command:
    --requests                          Print each request that is sent, with its code and server, on stderr
-   --sign-for-brokers                  Sign requests to brokers, too
-   --tls                               Connect with TLS
+   --sign-for-brokers                  Sign requests to brokers, even if they do not prove who they are
+   --tls                               Connect with TLS, and trust the system's authorities
    --tls-config <file>                 Connect with TLS and the tls.client keys in this file
 ";
 /// Blanks to the left of each option in the list.

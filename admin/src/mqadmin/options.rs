@@ -7,6 +7,7 @@
 //! RocketMQ's tool drops stray words and repeated options, and reads a mistyped `true` as `false`. These are refused.
 
 use super::java_text::parse_instant;
+use crate::profile::Profile;
 use jiff::tz::TimeZone;
 use node::properties::nearest;
 use std::collections::BTreeMap;
@@ -199,7 +200,7 @@ fn did_you_mean(like: &Option<String>) -> String {
 }
 
 /// Reads `args`, which do not include the command's name. With `-h` no other option is required.
-pub fn parse(options: &[Opt], args: &[String]) -> Result<Given, UsageError> {
+pub fn parse_with(options: &[Opt], args: &[String], profile: &Profile) -> Result<Given, UsageError> {
     let mut given = Given::default();
     let mut rest = args.iter().peekable();
     while let Some(token) = rest.next() {
@@ -230,10 +231,32 @@ pub fn parse(options: &[Opt], args: &[String]) -> Result<Given, UsageError> {
     for (option, default) in options.iter().filter_map(|it| Some((it.short, it.default()?))) {
         given.0.entry(option).or_insert_with(|| default.to_owned());
     }
+    for option in options {
+        given.0.extend(of_profile(option, options, &given, profile).map(|value| (option.short, value.to_owned())));
+    }
     if !given.has("h") {
         check_needs(options, &given)?;
     }
     Ok(given)
+}
+
+#[cfg(test)]
+pub fn parse(options: &[Opt], args: &[String]) -> Result<Given, UsageError> {
+    parse_with(options, args, &Profile::default())
+}
+
+/// The profile names the controllers, and the cluster unless the command line chooses brokers in another way.
+fn of_profile<'a>(option: &Opt, options: &[Opt], given: &Given, profile: &'a Profile) -> Option<&'a str> {
+    let chooses_brokers = |other: &Opt| other.long == "brokerAddr" || other.need == Need::OneOf(Group::Target);
+    match option.long {
+        _ if given.has(option.short) => None,
+        "controllerAddress" if option.need == Need::Required => profile.controller_addr.as_deref(),
+        "clusterName" if options.iter().any(|it| chooses_brokers(it) && given.has(it.short)) => None,
+        "clusterName" if option.need == Need::Required || options.iter().any(chooses_brokers) => {
+            profile.cluster_name.as_deref()
+        }
+        _ => None,
+    }
 }
 
 fn add(given: &mut Given, opt: Opt, value: &str) -> Result<(), UsageError> {

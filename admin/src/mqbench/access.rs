@@ -1,7 +1,8 @@
-//! How mqbench signs and encrypts: with the options and the `tools.yml` of `mqadmin`.
+//! How mqbench signs and encrypts: with the options and the profile of `mqadmin`.
 
-use super::args::AccessArgs;
+use super::args::{AccessArgs, Common};
 use crate::mqadmin::transport::Transport;
+use crate::profile::Profile;
 use client::{AdminOptions, ConsumerOptions, ProducerOptions, Signing};
 use node::remoting::ClientOptions;
 use node::tls::ClientTls;
@@ -10,14 +11,25 @@ use node::tls::ClientTls;
 #[derive(Clone, Default)]
 pub(super) struct Access(AdminOptions);
 
+fn note(text: &str) {
+    eprintln!("mqbench: note: {text}");
+}
+
+impl Common {
+    pub(super) fn nameservers(&self) -> anyhow::Result<Vec<String>> {
+        // `Access::read` prints the notes.
+        let all = Profile::find(|_| ())?.nameservers(self.namesrv.as_deref());
+        if all.is_empty() { Err(client::AdminError::NoNameserver.into()) } else { Ok(all) }
+    }
+}
+
 impl Access {
     pub fn read(args: &AccessArgs) -> anyhow::Result<Access> {
-        let note = |text: &str| eprintln!("mqbench: note: {text}");
         let mut transport = Transport { signs_for_brokers: args.sign_for_brokers, ..Transport::default() };
         if args.tls || args.tls_config.is_some() {
             transport.use_tls(args.tls_config.as_deref(), note)?;
         }
-        transport.admin_options(note).map(Access)
+        transport.admin_options(&Profile::find(note)?).map(Access)
     }
 
     pub fn tls(&self) -> Option<&ClientTls> {

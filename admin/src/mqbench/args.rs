@@ -38,9 +38,9 @@ pub enum Command {
 
 #[derive(Debug, Clone, ClapArgs)]
 pub struct Common {
-    /// Nameservers, host:port separated by `;`
+    /// Nameservers, host:port separated by `;` [default: those of the profile]
     #[arg(short = 'n', long, env = "NAMESRV_ADDR", value_name = "ADDRESSES")]
-    pub namesrv: String,
+    pub namesrv: Option<String>,
     /// Topic; created with one queue per producer (at least 8) if it does not exist
     #[arg(short = 't', long, default_value = "mqbench")]
     pub topic: String,
@@ -67,10 +67,10 @@ pub struct Common {
 /// The same options as those of `mqadmin`.
 #[derive(Debug, Clone, ClapArgs)]
 pub struct AccessArgs {
-    /// Sign for brokers too, with accessKey and secretKey in $ROCKETMQ_HOME/conf/tools.yml
+    /// Sign for brokers with the profile's keys, even if they do not prove who they are
     #[arg(long)]
     pub sign_for_brokers: bool,
-    /// Connect with TLS, and accept every certificate
+    /// Connect with TLS, and trust the system's authorities
     #[arg(long)]
     pub tls: bool,
     /// Connect with TLS and the tls.client keys in this file

@@ -37,7 +37,7 @@ pub async fn run(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
 async fn pull(args: &ConsumeArgs, meter: &Arc<Meter>, stop: &CancellationToken) -> anyhow::Result<Vec<JoinHandle<()>>> {
     let common = &args.common;
     let readers = common.producers.unwrap_or(4) as usize;
-    let options = Access::read(&common.access)?.consumer(client::nameservers(&common.namesrv));
+    let options = Access::read(&common.access)?.consumer(common.nameservers()?);
     let options = ConsumerOptions { group: "mqbench".into(), ..options };
     let mut queues = PullConsumer::start(options.clone()).queues(&common.topic).await?;
     queues.truncate(args.queues.map_or(usize::MAX, |most| most as usize));
@@ -62,7 +62,7 @@ async fn pull(args: &ConsumeArgs, meter: &Arc<Meter>, stop: &CancellationToken) 
 
 async fn receive(common: &Common, meter: &Arc<Meter>, stop: &CancellationToken) -> anyhow::Result<Vec<JoinHandle<()>>> {
     let access = Access::read(&common.access)?;
-    let options = access.admin(client::nameservers(&common.namesrv));
+    let options = access.admin(common.nameservers()?);
     let (timeout, route) = (options.timeout + WAIT, Admin::new(options).topic_route(&common.topic).await?);
     let readers = route.broker_datas.len().max(common.producers.unwrap_or(4) as usize);
     let (batch, size, to_the_end) = (common.inflight.unwrap_or(32) as i32, common.size, common.duration.is_none());

@@ -60,7 +60,7 @@ pub async fn run(args: EndToEndArgs) -> anyhow::Result<ExitCode> {
     ensure!(!args.from_slave || args.consumer == Consumer::Pull, "--from-slave needs --consumer pull");
     let common = &args.common;
     let access = Access::read(&common.access)?;
-    let admin = Admin::new(access.admin(client::nameservers(&common.namesrv)));
+    let admin = Admin::new(access.admin(common.nameservers()?));
     let route = topic::ensure(&admin, &common.topic, common.producers.unwrap_or(PRODUCERS)).await?;
     let sets = broker_sets(&route, args.from_slave)?;
     let stamps = Stamps::new(common.size.unwrap_or(1024));

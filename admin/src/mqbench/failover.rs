@@ -282,7 +282,7 @@ pub async fn run(args: FailoverArgs) -> anyhow::Result<ExitCode> {
         bail!("--at {:?} is not before the end of the run, --duration {duration:?}", args.at);
     }
     let setup = Setup {
-        namesrv: client::nameservers(&common.namesrv),
+        namesrv: common.nameservers()?,
         controllers: args.controller.clone(),
         topic: common.topic.clone(),
         broker_set: args.broker_name.clone(),

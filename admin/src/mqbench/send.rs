@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 pub async fn run(args: SendArgs) -> anyhow::Result<ExitCode> {
     let common = &args.common;
-    let namesrv = client::nameservers(&common.namesrv);
+    let namesrv = common.nameservers()?;
     let access = Access::read(&common.access)?;
     let admin = Admin::new(access.admin(namesrv.clone()));
     let producers = common.producers.unwrap_or(4);

@@ -1,6 +1,9 @@
-//! `baton`: a server for development, a cluster for a trial, and short commands for people.
+//! `baton`: a server for development, a cluster for a trial or for production, and short commands for people.
 
 use crate::dev::{self, DevArgs};
+use crate::setup::rotation::rotate_secret;
+use crate::setup::run::{RunArgs, run};
+use crate::setup::{self, InitArgs, JoinArgs};
 use crate::{finish, parse};
 use admin::brief::{self, HealthArgs, SendArgs, StatusArgs, TailArgs};
 use admin::mqbench::args::{DemoArgs, DownArgs, UpArgs};
@@ -11,6 +14,14 @@ use std::process::ExitCode;
 pub enum Args {
     /// Run nameserver, broker, gRPC and console in this process, for development and tests
     Dev(DevArgs),
+    /// Set up and start the first host of a production cluster, and print the tokens for the others
+    Init(InitArgs),
+    /// Set up and start another host of that cluster, or a proxy on an application's host
+    Join(JoinArgs),
+    /// Start the servers of a folder that `init --dir` or `join --dir` has written
+    Run(RunArgs),
+    /// Give all servers of the cluster a new secret, while they run
+    RotateSecret,
     /// Send a message, or each line of the standard input
     Send(SendArgs),
     /// Print the last messages of a topic, and those that follow
@@ -34,6 +45,10 @@ pub fn main() -> ExitCode {
     let outcome =
         match parse("baton", "RocketMQ 5 in Rust. Begin with `baton dev`; operators' commands are in `mqadmin`.") {
             Args::Dev(args) => return dev::main(&args),
+            Args::Init(args) => done(setup::init(args)),
+            Args::Join(args) => done(setup::join(args)),
+            Args::Run(args) => done(block_on(run(args))),
+            Args::RotateSecret => done(block_on(rotate_secret())),
             Args::Send(args) => done(block_on(brief::send(args))),
             Args::Tail(args) => done(block_on(brief::tail(args))),
             Args::Status(args) => done(block_on(brief::status(args))),

@@ -32,11 +32,14 @@ pub struct Link {
     pub checks_users: bool,
 }
 
-/// Opens a connection that nobody else uses.
-pub async fn connect(client: &Client, target: &Target) -> Result<Link, String> {
+/// Opens a connection that nobody else uses. A relay that is a stranger to the broker signs its hello as `user`.
+pub async fn connect(client: &Client, target: &Target, user: Option<&(String, String)>) -> Result<Link, String> {
     let client = client.with_own_connections();
     let connection = client.connection(&target.address).await.map_err(|error| error.to_string())?;
-    let Some(hello) = hello(target) else { return Ok(Link { connection, checks_users: false }) };
+    let Some(mut hello) = hello(target) else { return Ok(Link { connection, checks_users: false }) };
+    if let Some((name, password)) = user {
+        proto::acl::sign(&mut hello, name, password);
+    }
     let answer = connection.start(hello, HELLO_TIMEOUT).await.map_err(|error| error.to_string())?;
     if answer.code != response::SUCCESS {
         return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default()));

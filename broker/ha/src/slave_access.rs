@@ -210,8 +210,8 @@ impl KnownReplicas {
         let known =
             known.filter(|it| !it.addresses.is_empty()).map_or("none".to_owned(), |it| format!("{:?}", it.addresses));
         anyhow::bail!(
-            "replica {id} does not connect from {from}: the controllers know {known}. If it is this replica, ask for \
-             signatures (controllerAclEnable=true), or write `haTrustedAddresses={from}`"
+            "replica {id} does not connect from {from}: the controllers know {known}. If it is this replica, give all \
+             replicas a shared secret, or write `haTrustedAddresses={from}`"
         );
     }
 }
@@ -251,9 +251,8 @@ mod tests {
 
     #[test]
     fn who_names_a_replica_of_batons_has_to_sign_like_one() {
-        let secret =
-            Secret { access_key: "a".into(), secret_key: "s".into(), other_key: None, java: JavaSignature::Accepted };
-        let strict = Secret { java: JavaSignature::Refused, ..secret.clone() };
+        let with = |java| Secret::fixed("a", node::access::Keys::only("s"), java);
+        let (secret, strict) = (with(JavaSignature::Accepted), with(JavaSignature::Refused));
         let baton = Known { kind: Kind::Baton, ..Known::default() };
         let (open, asks) = (SlaveAccess::default(), SlaveAccess { wanted: Some(secret.clone()), ..Default::default() });
         for kind in [SlaveKind::Java, SlaveKind::Learner, SlaveKind::Baton] {

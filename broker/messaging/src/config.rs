@@ -12,6 +12,7 @@ mod defaults;
 mod dledger;
 mod file_sizes;
 mod problem;
+mod secret;
 
 pub use address::{Addressed, host_name};
 pub use archive::TieredStorageLevel;
@@ -170,8 +171,8 @@ pub struct Config {
     /// A new replica copies only the last file of the master's log. As master it lacks the older messages. Needs
     /// controllers.
     pub sync_from_last_file: bool,
-    /// With `permissive` replicas [encrypt replication](SECURITY.md#tls-between-replicas) if both have this key and the
-    /// shared secret. With `enforcing` they refuse plain text, and also encrypt their requests to each other.
+    /// With `permissive` replicas [encrypt replication](SECURITY.md#the-shared-secret) if both have the shared secret.
+    /// With `enforcing` they refuse plain text.
     pub ha_tls_mode: Mode,
     /// Master and slave send a heartbeat on an idle replication connection at this interval. Unit: ms.
     pub ha_send_heartbeat_interval: u64,
@@ -454,6 +455,8 @@ pub struct Config {
     pub authorization_whitelist: String,
     /// The broker creates this super user if the name is free. Its password is never changed here. Default: none.
     pub init_authentication_user: String,
+    /// The same for a user without rights, as whom proxies on other hosts log in. Default: none.
+    pub init_proxy_user: String,
     /// Clients need an account in the file `conf/plain_acl.yml` of `rocketmqHome`, or in one below `conf/acl`. The
     /// broker reads changed files at once. RocketMQ: only up to 5.3.2.
     pub acl_enable: bool,
@@ -648,10 +651,11 @@ impl Config {
 
     /// `None` if replication is plain text.
     pub fn replica_tls(&self) -> Result<Option<ha::ReplicaTls>, ConfigProblem> {
-        if self.ha_tls_mode == Mode::Disabled {
-            return Ok(None);
-        }
-        let secret = self.access.secret(self.credentials()?).ok_or(ConfigProblem::HaTlsWithoutSecret)?;
+        let secret = match (self.ha_tls_mode, self.secret()?) {
+            (Mode::Disabled, _) | (Mode::Permissive, None) => return Ok(None),
+            (Mode::Enforcing, None) => return Err(ConfigProblem::HaTlsWithoutSecret),
+            (_, Some(secret)) => secret,
+        };
         let tls = SecretTls::new(secret).map_err(|error| ConfigProblem::HaTls(error.to_string()))?;
         Ok(Some(ha::ReplicaTls { tls, is_enforced: self.ha_tls_mode == Mode::Enforcing }))
     }
@@ -713,9 +717,9 @@ impl Config {
             origins: self.origins.clone(),
             tls: self.replica_tls()?,
             slaves: ha::SlaveAccess {
-                own: self.access.secret(self.credentials()?),
-                checks_master: self.access.controller_acl_enable,
-                wanted: self.access.secret(self.wanted_credentials()?),
+                own: self.secret()?,
+                checks_master: self.access.demands_secret(),
+                wanted: self.wanted_secret()?,
                 trusted: list(&self.ha_trusted_addresses).map(str::to_owned).collect(),
             },
         })
@@ -723,7 +727,10 @@ impl Config {
 
     /// `key=value` lines sorted by key, as GET_BROKER_CONFIG answers; unset keys are left out.
     pub fn lines(&self) -> Vec<(String, String)> {
-        let Ok(serde_json::Value::Object(map)) = serde_json::to_value(self) else { return Vec::new() };
+        // Slaves read from these whether to sign and to encrypt.
+        let ha_tls_mode = if matches!(self.secret(), Ok(Some(_))) { self.ha_tls_mode } else { Mode::Disabled };
+        let told = Config { ha_tls_mode, access: self.access.clone().in_force(), ..self.clone() };
+        let Ok(serde_json::Value::Object(map)) = serde_json::to_value(told) else { return Vec::new() };
         let mut lines: Vec<_> = map
             .into_iter()
             .filter_map(|(key, value)| match value {

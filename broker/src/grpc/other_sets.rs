@@ -78,7 +78,7 @@ impl Transport for ToSet {
     }
 
     async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
-        Ok(remoting::connect(&self.client, target).await?.connection)
+        Ok(remoting::connect(&self.client, target, None).await?.connection)
     }
 
     async fn closed(link: &Arc<ClientConnection>) {

@@ -42,12 +42,12 @@ impl Rpc {
             return self.access.refuse(connection, command).map_or(Ok(Admission::Signed), |it| Err(for_tools(it)));
         }
         if !control.is_on() {
-            return Ok(Admission::Unsigned);
+            return self.access.refuse_stranger(connection, command).map_or(Ok(Admission::Unsigned), Err);
         }
         if self.access.has_signed(connection, command) {
             return Ok(Admission::Signed);
         }
-        if row.is_public {
+        if row.is_public && !connection.is_stranger() {
             return Ok(Admission::Unsigned);
         }
         control.admit(&self.server.broker, connection, command).map_err(|refusal| {
@@ -66,7 +66,7 @@ impl Rpc {
     /// The answer to a request that only controllers and replicas may send, and whose sender has not proved to be one.
     /// RocketMQ's controllers never sign. So their news of a new master is not believed, but looked into at once.
     fn unproven(&self, command: &Frame, refusal: Frame) -> Frame {
-        let must_sign = self.server.broker.config.access.controller_acl_enable;
+        let must_sign = self.server.broker.config.access.demands_secret();
         if command.code != request::NOTIFY_BROKER_ROLE_CHANGED || must_sign {
             return refusal;
         }
@@ -78,5 +78,8 @@ impl Rpc {
 /// `tools.yml` alone does not make Baton's `mqadmin` sign for brokers.
 fn for_tools(refusal: Frame) -> Frame {
     let why = refusal.remark.unwrap_or_default();
-    refuse(refusal.code, format!("{why}. Baton's tool signs it with `mqadmin --sign-for-brokers COMMAND`"))
+    refuse(
+        refusal.code,
+        format!("{why}. Without a profile, Baton's tool signs it with `mqadmin --sign-for-brokers COMMAND`"),
+    )
 }

@@ -48,7 +48,7 @@ fn answer(broker: &Broker, control: &AccessControl, command: &Frame) -> HandledN
 /// Nobody sees the shared secret, which also opens controllers and nameservers.
 fn all(config: &Config, accounts: &Accounts) -> HandledNow {
     let mut all = accounts.files.lock().config().map_err(unreadable)?;
-    let secret = config.access.secret(config.credentials().unwrap_or_default());
+    let secret = config.secret().unwrap_or_default().map(|it| it.keys());
     for account in &mut all.plain_access_configs {
         if secret.iter().flat_map(|it| it.accepted()).any(|it| it == account.secret_key) {
             node::properties::HIDDEN.clone_into(&mut account.secret_key);

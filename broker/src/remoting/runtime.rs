@@ -127,6 +127,7 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
     }
     put_list(table, LAGGING_GROUPS_KEY, &broker.lagging_groups.load());
     put_list(table, SKIPS_KEY, &broker.recent_skips());
+    node::tls::first_expiry().into_iter().for_each(|time| put(table, node::tls::EXPIRY_KEY, time));
     put(table, "batonFileLimit", node::listener::file_limit());
     put(table, "startAcceptSendRequestTimeStamp", 0);
     let midnights = statistics.midnights();

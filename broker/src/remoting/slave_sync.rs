@@ -79,8 +79,8 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
             }
             if body.has_settings() {
                 // The slave has this secret, or only the former one. Then it must not learn this one.
-                if let Ok(Some((_, secret))) = broker.config.wanted_credentials() {
-                    body.hide_secret(&secret);
+                if let Ok(Some(secret)) = broker.config.wanted_secret() {
+                    body.hide_secret(&secret.keys().current);
                 }
                 body.log_end = Some(log_end);
                 describe_store(&broker.store, request.has.master_epoch != version.master_epoch, &mut body);

@@ -61,7 +61,7 @@ fn check_old_password(broker: &Broker, change: &Change) -> Result<(), Frame> {
 }
 
 fn is_secret(config: &Config, password: &str) -> bool {
-    let secret = config.access.secret(config.credentials().unwrap_or_default());
+    let secret = config.secret().unwrap_or_default().map(|it| it.keys());
     secret.iter().flat_map(|it| it.accepted()).any(|it| it == password)
 }
 
@@ -121,7 +121,7 @@ fn keep_initial_users(config: &Config, change: &Change) -> Result<(), Frame> {
         return Err(refuse(response::NO_PERMISSION, remark));
     }
     let Change::DeleteUser(name) = change else { return Ok(()) };
-    if !config.init_users().unwrap_or_default().iter().any(|it| it.0 == *name) {
+    if !config.init_users().unwrap_or_default().iter().any(|it| it.username.as_ref() == Some(name)) {
         return Ok(());
     }
     if secret.is_some_and(|it| it.0 == *name) {

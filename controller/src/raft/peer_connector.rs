@@ -9,7 +9,8 @@ mod challenges;
 use challenges::Challenges;
 use node::access::{Secret, check_destination};
 use node::listener::LocalAddress;
-use node::tls::ClientTls;
+use node::remoting::ClientOptions;
+use node::tls::{ClientTls, is_not_offered};
 use proto::raft_transport::JoinRequest;
 use proto::raft_transport::raft_transport_client::RaftTransportClient;
 use proto::signature::{self, SignaturePurpose};
@@ -40,13 +41,12 @@ pub(super) type Client = RaftTransportClient<InterceptedService<Channel, Signing
 pub struct PeerConnector {
     /// The name of the group, which is part of each signature.
     pub group: String,
-    /// The access key and the secret with which this controller signs, if the other one wants a signature.
-    pub credentials: Option<(String, String)>,
+    /// How this controller encrypts, and with which secret it signs if the other one wants a signature.
+    pub options: ClientOptions,
     /// The secret with which the others must sign. `None`: a controller is let in if it names the group.
     pub wanted: Option<Secret>,
     /// Addresses under which the others reach this controller, besides the one that a connection arrives at.
     pub names: Vec<String>,
-    pub tls: Option<ClientTls>,
 }
 
 impl PeerConnector {
@@ -59,11 +59,11 @@ impl PeerConnector {
             .keep_alive_while_idle(true);
         let reached = Arc::new(OnceLock::new());
         let connector = {
-            let (tls, address, reached) = (self.tls.clone(), address.to_owned(), reached.clone());
-            tower::service_fn(move |_| connect(tls.clone(), address.clone(), reached.clone()))
+            let (options, address, reached) = (self.options.clone(), address.to_owned(), reached.clone());
+            tower::service_fn(move |_| connect(options.clone(), address.clone(), reached.clone()))
         };
         let channel = endpoint.connect_with_connector(connector).await?;
-        let challenge = match self.credentials {
+        let challenge = match self.options.secret {
             None => None,
             Some(_) => tokio::time::timeout(CONNECT_TIMEOUT, ask_challenge(channel.clone())).await?,
         };
@@ -74,7 +74,7 @@ impl PeerConnector {
     }
 
     fn sign(&self, challenge: String, to: Destination) -> Option<Signed> {
-        let (access_key, secret) = self.credentials.clone()?;
+        let (access_key, secret) = self.options.secret.as_ref()?.secret.credentials();
         let call = Signed { access_key, challenge, to, signature: Vec::new() };
         let signature = call.with_parts(&self.group, |it| signature::sign(&secret, SignaturePurpose::Raft, it));
         Some(Signed { signature: signature.to_vec(), ..call })
@@ -93,18 +93,32 @@ async fn ask_challenge(channel: Channel) -> Option<String> {
 }
 
 async fn connect(
-    tls: Option<ClientTls>,
+    options: ClientOptions,
     address: String,
     reached: Arc<OnceLock<String>>,
 ) -> std::io::Result<hyper_util::rt::TokioIo<node::socket::Socket>> {
-    let stream = node::resolver::connect(&address).await?;
-    // A channel connects again by itself, perhaps to another host. That one must not get the signature.
-    reached.set(node::remoting::canonical(stream.peer_addr()?)).map_err(|_| std::io::ErrorKind::ConnectionReset)?;
-    stream.set_nodelay(true)?;
-    Ok(hyper_util::rt::TokioIo::new(match tls {
-        Some(tls) => tls.connect(stream, &address).await?,
+    let dial = async || {
+        let stream = node::resolver::connect(&address).await?;
+        stream.set_nodelay(true)?;
+        stream.peer_addr().map(|peer| (stream, peer))
+    };
+    let (stream, mut peer) = dial().await?;
+    let socket = match options.tls.clone().or_else(|| options.secret.clone().map(ClientTls::from)) {
         None => stream.into(),
-    }))
+        Some(tls) => match tls.connect(stream, &address).await {
+            Err(error) if options.tls.is_none() && is_not_offered(&error) => {
+                // A remoting connection opens in plain text only if the other controller really has no TLS.
+                node::remoting::Client::new(options).connection(&address).await.map_err(std::io::Error::other)?;
+                let plain;
+                (plain, peer) = dial().await?;
+                plain.into()
+            }
+            socket => socket?,
+        },
+    };
+    // A channel connects again by itself, perhaps to another host. That one must not get the signature.
+    reached.set(node::remoting::canonical(peer)).map_err(|_| std::io::ErrorKind::ConnectionReset)?;
+    Ok(hyper_util::rt::TokioIo::new(socket))
 }
 
 /// For whom a call is meant.
@@ -187,10 +201,12 @@ impl VerifyingInterceptor {
     }
 
     fn check(&self, request: &mut Request<()>) -> Result<(), String> {
-        const CURE: &str = "controllerAccessKey and controllerSecretKey must be the same on all controllers";
+        const CURE: &str = "the shared secret and its name must be the same on all controllers";
         let Some(secret) = &self.connector.wanted else { return Ok(()) };
         let signed = Signed::read(request.metadata()).ok_or_else(|| format!("it is not signed: {CURE}"))?;
-        if signed.access_key != secret.access_key || !secret.accepted().any(|it| self.connector.is_good(it, &signed)) {
+        if signed.access_key != secret.access_key
+            || !secret.keys().accepted().any(|it| self.connector.is_good(it, &signed))
+        {
             return Err(format!("its signature does not fit this group's secret: {CURE}"));
         }
         if !self.challenges.take(&signed.challenge, node::clock::monotonic_ms()) {

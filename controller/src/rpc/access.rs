@@ -1,38 +1,32 @@
 //! Checks which requests need a signature, and whether they have a valid one.
 //!
-//! A request that changes something, or makes a replica look alive, needs one. Reading needs one only with
-//! `authenticationEnabled`.
+//! A request that changes something, or makes a replica look alive, needs one. Reading needs one only from
+//! strangers, or with `authenticationEnabled`.
 
-use node::access::Secret;
+use node::access::Access;
 use node::audit::Admission;
 use node::remoting::Connection;
 use proto::code::request;
 use proto::remoting::Frame;
-use std::net::SocketAddr;
 
 /// The secret that this group of controllers shares with its brokers and operators.
 pub(crate) struct ControllerAccess {
-    secret: node::access::Access,
+    pub(super) secret: Access,
     readers: Readers,
 }
 
 /// Who may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readers {
+    /// All but strangers.
     Everybody,
     /// Those who know the secret.
     Members,
 }
 
 impl ControllerAccess {
-    /// Without a secret no request needs a signature, as in RocketMQ. `names`: see [`node::access::Access::new`].
-    pub(crate) fn new(secret: Option<Secret>, names: Vec<String>, readers: Readers) -> ControllerAccess {
-        ControllerAccess { secret: node::access::Access::new(secret, names), readers }
-    }
-
-    pub(crate) fn warn_if_open(&self, listening: SocketAddr) {
-        self.secret
-            .warn_if_open(listening, "elect masters, hold writes up, erase broker sets and take over the controllers");
+    pub(crate) fn new(secret: Access, readers: Readers) -> ControllerAccess {
+        ControllerAccess { secret, readers }
     }
 
     /// What is known of the sender of a change that [`ControllerAccess::answer`] has let pass.
@@ -43,7 +37,7 @@ impl ControllerAccess {
     /// The answer to a request that is refused, or that asks for a challenge. `None`: the request may be executed.
     pub(super) fn answer(&self, connection: &Connection, request: &Frame) -> Option<Frame> {
         if self.readers == Readers::Everybody && only_reads(request.code) {
-            return None;
+            return self.secret.refuse_stranger(connection, request);
         }
         self.secret.challenge(connection, request).or_else(|| self.secret.refuse(connection, request))
     }
@@ -73,13 +67,11 @@ fn only_reads(code: i32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::access::JavaSignature;
+    use node::access::{JavaSignature, Keys, Secret};
 
     fn access() -> ControllerAccess {
-        let (access_key, secret_key) = ("operator".into(), "12345678".into());
         ControllerAccess::new(
-            Some(Secret { access_key, secret_key, other_key: None, java: JavaSignature::Accepted }),
-            Vec::new(),
+            Access::new(Some(Secret::fixed("operator", Keys::only("12345678"), JavaSignature::Accepted)), Vec::new()),
             Readers::Everybody,
         )
     }
@@ -128,7 +120,7 @@ mod tests {
             proto::acl::sign(&mut question, "operator", "12345678");
             assert_eq!(refusal_by(&strict, &question), None, "RocketMQ's brokers and tools ask {code}");
         }
-        let everybody = ControllerAccess::new(None, Vec::new(), Readers::Everybody);
+        let everybody = ControllerAccess::new(Access::new(None, Vec::new()), Readers::Everybody);
         assert_eq!(refusal_by(&everybody, &Frame::request(request::CLEAN_BROKER_DATA)), None);
     }
 }

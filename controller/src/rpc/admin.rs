@@ -35,7 +35,9 @@ impl Service {
 
     /// This controller's effective configuration, sorted.
     pub(super) fn get_config(&self) -> Frame {
-        Frame::response(response::SUCCESS).with_body(sorted(&node::properties::print(&**self.config.load())))
+        let mut told = crate::Config::clone(&self.config.load());
+        told.access = told.access.in_force();
+        Frame::response(response::SUCCESS).with_body(sorted(&node::properties::print(&told)))
     }
 
     /// Changes the settings of this controller only, as RocketMQ does. Baton's tool prints the answer's body,

@@ -285,7 +285,7 @@ async fn a_controller_of_an_earlier_group_ends_no_majority_and_joins_it_once_it_
 async fn a_removed_controller_is_told_so_by_others_that_were_replaced() {
     let (controller_access_key, controller_secret_key) = ("baton".to_owned(), "12345678".to_owned());
     let secret = crate::config::AccessSettings {
-        controller_acl_enable: true,
+        controller_acl_enable: Some(true),
         controller_access_key,
         controller_secret_key,
         ..Default::default()

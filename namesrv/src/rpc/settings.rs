@@ -40,7 +40,8 @@ impl Nameserver {
     }
 
     pub(super) fn get_config(&self) -> Frame {
-        success().with_body(sorted(&node::properties::print(&self.config)))
+        let told = crate::Config { access: self.config.access.clone().in_force(), ..self.config.clone() };
+        node::tls::with_expiry(success().with_body(sorted(&node::properties::print(&told))))
     }
 }
 

@@ -163,7 +163,7 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
             let body: LiteSubscriptionRequest = from_request(&request.body)?;
             body.subscription_set.into_iter().for_each(|it| needs.consumption(it.topic, it.group));
         }
-        CHECK_CLIENT_CONFIG | GET_CLIENT_CONFIG => {}
+        CHECK_CLIENT_CONFIG | GET_CLIENT_CONFIG | BATON_WATCH_ROLE | BATON_RELAY_HELLO => {}
 
         QUERY_MESSAGE => needs.topic("topic", READ),
         // Clients look up system topics for themselves, such as the template of new topics.

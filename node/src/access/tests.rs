@@ -4,12 +4,7 @@ use super::*;
 use std::sync::Arc;
 
 fn secret() -> Secret {
-    Secret {
-        access_key: "operators".into(),
-        secret_key: "12345678".into(),
-        other_key: None,
-        java: JavaSignature::Accepted,
-    }
+    Secret::fixed("operators", Keys::only("12345678"), JavaSignature::Accepted)
 }
 
 fn connection() -> Arc<Connection> {
@@ -18,14 +13,20 @@ fn connection() -> Arc<Connection> {
 
 fn hello(reached: &str) -> ChallengeRequest {
     let dialled = "controller-0:9878".to_owned();
-    ChallengeRequest { access_key: "operators".into(), nonce: "n".into(), dialled, reached: reached.into() }
+    ChallengeRequest {
+        access_key: "operators".into(),
+        nonce: "n".into(),
+        dialled,
+        reached: reached.into(),
+        tried_tls: None,
+    }
 }
 
 /// The client's session after its question for a challenge; `None` if the server gave none.
 fn open(access: &Access, connection: &Connection, hello: &ChallengeRequest) -> Option<Session> {
     let asked = Frame::request(request::BATON_CHALLENGE).with_header(hello);
     let answer: ChallengeResponse = access.challenge(connection, &asked).expect("an answer").header().unwrap();
-    let ChallengeRequest { access_key, nonce, dialled, reached } = hello.clone();
+    let ChallengeRequest { access_key, nonce, dialled, reached, .. } = hello.clone();
     Some(Session::new("12345678", &Agreed { access_key, nonce, challenge: answer.challenge?, dialled, reached }))
 }
 
@@ -86,7 +87,8 @@ fn rocketmqs_signature_does_for_rocketmqs_requests_only_and_not_at_all_where_it_
     assert_eq!(refusal(&signed(clean.clone())), None);
     assert!(refusal(&signed(clean.clone().with_ext("leftOver", "x"))).unwrap().contains("`leftOver`"));
     assert!(refusal(&signed(pause())).unwrap().contains("can be cut into other requests"));
-    let strict = Access::new(Some(Secret { java: JavaSignature::Refused, ..secret() }), Vec::new());
+    let strict =
+        Access::new(Some(Secret::fixed("operators", Keys::only("12345678"), JavaSignature::Refused)), Vec::new());
     let why = strict.refuse(&connection(), &signed(clean)).expect("refused").remark.unwrap();
     assert!(why.contains("controllerAclStrict=true"), "{why}");
 }
@@ -111,4 +113,15 @@ fn only_a_client_with_the_secret_gets_a_proof_and_that_fits_only_its_connection(
     assert_eq!(proof(&mut earlier), None);
     let proof = proof(&mut session).unwrap();
     assert!(session.is_proof(&proof) && !earlier.is_proof(&proof));
+}
+
+/// Somebody in between may have broken the handshake, so that the peer goes on in plain text.
+#[test]
+fn a_server_with_tls_gives_no_challenge_to_a_peer_that_has_tried_tls_in_vain() {
+    let fallen_back = ChallengeRequest { tried_tls: Some(true), ..hello("127.0.0.1:0") };
+    let access = || Access::new(Some(secret()), Vec::new());
+    assert!(open(&access(), &connection(), &fallen_back).is_some(), "it has no TLS");
+    let tls = crate::tls::Tls::new(&Default::default()).unwrap().with_secret(Some(secret())).unwrap();
+    assert!(open(&access().with_tls(&tls), &connection(), &fallen_back).is_none());
+    assert!(open(&access().with_tls(&tls), &connection(), &hello("127.0.0.1:0")).is_some());
 }

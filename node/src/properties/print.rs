@@ -13,7 +13,7 @@ pub const HIDDEN: &str = "******";
 
 /// Whether the value of this key must not be shown.
 pub fn is_secret(key: &str) -> bool {
-    ["secretkey", "keypassword", "credentials", "authenticationuser"]
+    ["secretkey", "keypassword", "credentials", "authenticationuser", "proxyuser"]
         .iter()
         .any(|it| key.to_ascii_lowercase().ends_with(it))
 }

@@ -5,7 +5,7 @@ use super::is_secret;
 
 /// Whether a key names a file or a folder.
 pub(super) fn is_path(key: &str) -> bool {
-    ["path", "dir", "home"].iter().any(|it| key.to_ascii_lowercase().contains(it))
+    key == "secretFile" || ["path", "dir", "home"].iter().any(|it| key.to_ascii_lowercase().contains(it))
 }
 
 /// Where a comment begins behind a value.

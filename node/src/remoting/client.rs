@@ -14,7 +14,7 @@ use super::pending::Pending;
 use super::{Connection, OutputBudget};
 use crate::proxy_header::ProxyHeader;
 use crate::task::Task;
-use crate::tls::ClientTls;
+use crate::tls::{ClientTls, SecretTls};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
@@ -32,8 +32,10 @@ pub struct ClientOptions {
     pub connect_timeout: Duration,
     /// Access key and secret. If they are present, every request is signed.
     pub credentials: Option<(String, String)>,
+    /// A server's shared secret, instead of `credentials`. Without `tls` it also encrypts, wherever the peer can.
+    pub secret: Option<SecretTls>,
     pub signing: Signing,
-    /// `None`: plain text.
+    /// `None`: plain text, or the `secret`'s encryption.
     pub tls: Option<ClientTls>,
     /// The address of this host from which connections come. `None`: the system chooses.
     pub source: Option<IpAddr>,
@@ -57,6 +59,8 @@ pub enum Signing {
     Mutual,
     /// The peer has to prove the secret in the same way, and then gets unsigned requests.
     ProofOnly,
+    /// Not at all.
+    Unsigned,
 }
 
 impl Signing {
@@ -70,6 +74,7 @@ impl Default for ClientOptions {
         ClientOptions {
             connect_timeout: Duration::from_secs(3),
             credentials: None,
+            secret: None,
             signing: Signing::default(),
             tls: None,
             source: None,
@@ -158,11 +163,8 @@ impl Client {
 
     /// As [`Client::with_own_connections`], but without signatures. It passes on requests that other clients have made.
     pub fn unsigned(&self) -> Client {
-        let mut options = self.pool.options.clone();
-        match options.signing.needs_proof() {
-            true => options.signing = Signing::ProofOnly,
-            false => options.credentials = None,
-        }
+        let signing = if self.pool.options.signing.needs_proof() { Signing::ProofOnly } else { Signing::Unsigned };
+        let options = ClientOptions { signing, ..self.pool.options.clone() };
         Client { pool: Arc::new(Pool { options, ..self.pool.without_connections() }) }
     }
 

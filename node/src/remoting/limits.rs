@@ -1,7 +1,7 @@
 //! What the connections of one server may take.
 
 use super::OutputBudget;
-use crate::listener::SharedConnections;
+use crate::listener::{Gate, SharedConnections};
 use proto::network::Network;
 use proto::remoting::MAX_FRAME;
 use std::sync::Arc;
@@ -47,6 +47,7 @@ pub struct Limits {
     pub open: SharedConnections,
     /// A connection from one of these counts as one from the client that its PROXY header names (`trustedProxies`).
     pub trusted_proxies: Arc<[Network]>,
+    pub gate: Gate,
 }
 
 impl Default for Limits {
@@ -65,6 +66,7 @@ impl Default for Limits {
             waiting: Arc::new(OutputBudget::new(WAITING)),
             open: SharedConnections::default(),
             trusted_proxies: Arc::default(),
+            gate: Gate::default(),
         }
     }
 }

@@ -16,6 +16,7 @@ pub(crate) use task::serve;
 pub(crate) use turn::{AddressShare, Turn};
 
 use super::{CallError, OutputBudget, pending::Pending};
+use crate::listener::Standing;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::remoting::Frame;
@@ -109,6 +110,7 @@ pub struct Connection {
     /// it.
     pub source: SocketAddr,
     pub local: SocketAddr,
+    standing: Standing,
     /// See [`Connection::state`].
     state: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(crate) signs: Mutex<PeerSigning>,
@@ -133,6 +135,7 @@ impl Connection {
     pub(crate) fn new(
         (peer, source): (SocketAddr, SocketAddr),
         local: SocketAddr,
+        standing: Standing,
         output: Arc<OutputBudget>,
         long_work: Arc<Quota>,
         stop: CancellationToken,
@@ -145,6 +148,7 @@ impl Connection {
             peer,
             source,
             local,
+            standing,
             state: OnceLock::new(),
             signs: Mutex::default(),
             is_trusted: AtomicBool::new(false),
@@ -166,6 +170,7 @@ impl Connection {
         Connection::new(
             (peer, peer),
             SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+            Standing::Trusted,
             output,
             Arc::default(),
             never(),
@@ -176,6 +181,11 @@ impl Connection {
     /// Whether the peer has signed a request with the shared secret. It then shares no quota with its address.
     pub fn is_trusted(&self) -> bool {
         self.is_trusted.load(Ordering::Relaxed)
+    }
+
+    /// Whether the peer gets nothing without a user's signature ([`crate::listener::Gate`]).
+    pub fn is_stranger(&self) -> bool {
+        self.standing == Standing::Stranger && !self.is_trusted()
     }
 
     pub(crate) fn trust(&self) {
@@ -249,8 +259,17 @@ mod tests {
     fn a_request_to_a_peer_counts_for_the_budget_while_it_is_queued() {
         let (budget, address) = (Arc::new(OutputBudget::new(1 << 20)), SocketAddr::from((Ipv4Addr::LOCALHOST, 1)));
         let never = CancellationToken::new;
-        let [first, second] = [0; 2]
-            .map(|_| Connection::new((address, address), address, budget.clone(), Arc::default(), never(), never()));
+        let [first, second] = [0; 2].map(|_| {
+            Connection::new(
+                (address, address),
+                address,
+                Standing::Trusted,
+                budget.clone(),
+                Arc::default(),
+                never(),
+                never(),
+            )
+        });
         let request = Frame::request(1).with_ext("long", "x".repeat(1 << 20));
         assert!(first.0.push(request.clone()) && !second.0.push(request.clone()));
         drop(first);

@@ -15,7 +15,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{self, ClientConfig, DigitallySignedStruct, SignatureScheme};
+use tokio_rustls::rustls::{
+    self, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+};
 use tokio_rustls::{TlsConnector, TlsStream};
 use tracing::warn;
 
@@ -43,25 +45,35 @@ struct Certificates {
 type Stamps = [Option<SystemTime>; 3];
 
 impl ClientTls {
-    /// For a tool: uses the `tls.client` keys of a file, which may be a server's. Without a file it accepts every
-    /// certificate. Fails if the file has mistakes, or names one that cannot be used.
+    /// For a tool: uses the `tls.client` keys of a file, which may be a server's. Without a file it trusts the
+    /// system's authorities. Fails if the file has mistakes, or names one that cannot be used.
     pub fn from_file(path: Option<&Path>) -> Result<Option<ClientTls>, TlsError> {
         let loaded = crate::properties::load::<Settings>(path).map_err(|it| TlsError::Refused(it.to_string()))?;
         ClientTls::new(&Settings { enable: true, ..loaded.config }.with_file()?)
+    }
+
+    /// For a tool: trusts the authorities in this PEM file.
+    pub fn trusting(path: &Path) -> Result<Option<ClientTls>, TlsError> {
+        ClientTls::new(&Settings { enable: true, client_trust: path.display().to_string(), ..Settings::default() })
+    }
+
+    /// For a tool that was told to accept any certificate.
+    pub fn insecure() -> Result<Option<ClientTls>, TlsError> {
+        ClientTls::new(&Settings { enable: true, test_mode: true, ..Settings::default() })
     }
 
     /// For requests that a server makes for others: it trusts the same servers, and shows no certificate. `None` if
     /// it neither connects with TLS nor demands it.
     pub fn anonymous(settings: &Settings) -> Result<Option<ClientTls>, TlsError> {
         let enable = settings.enable || settings.server_mode == super::Mode::Enforcing;
-        let Settings { client_trust, .. } = settings.with_file()?;
-        ClientTls::new(&Settings { enable, client_trust, ..Settings::default() })
+        let Settings { client_trust, test_mode, auth_server, .. } = settings.with_file()?;
+        ClientTls::new(&Settings { enable, client_trust, test_mode, auth_server, ..Settings::default() })
     }
 
     /// False if every server's certificate is accepted.
     pub fn checks_servers(&self) -> bool {
         match &self.0 {
-            Proof::Certificate(certificates) => !certificates.settings.client_trust.is_empty(),
+            Proof::Certificate(certificates) => !accepts_any(&certificates.settings),
             Proof::Secret(_) => true,
         }
     }
@@ -83,7 +95,9 @@ impl ClientTls {
             Proof::Certificate(certificates) => {
                 let host = address.rsplit_once(':').map_or(address, |it| it.0).trim_matches(['[', ']']);
                 let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-                TlsStream::Client(TlsConnector::from(certificates.config()).connect(name, stream).await?)
+                TlsStream::Client(
+                    TlsConnector::from(certificates.config()).connect(name, stream).await.map_err(with_cure)?,
+                )
             }
             Proof::Secret(tls) => Box::pin(tls.connect(stream)).await?,
         };
@@ -130,15 +144,33 @@ fn stamps(settings: &Settings) -> Stamps {
     [certificate(settings), private_key(settings), trust(settings)].map(ConfiguredFile::changed_at)
 }
 
+fn accepts_any(settings: &Settings) -> bool {
+    settings.test_mode && !settings.auth_server && settings.client_trust.is_empty()
+}
+
+fn with_cure(error: io::Error) -> io::Error {
+    let Some(rustls::Error::InvalidCertificate(why)) = error.get_ref().and_then(|it| it.downcast_ref()) else {
+        return error;
+    };
+    let cure = "name its authority in `tls.client.trustCertPath`, or in the profile's `trustCertPath`";
+    match why {
+        CertificateError::UnknownIssuer | CertificateError::Other(_) => io::Error::other(format!("{error}: {cure}")),
+        _ => error,
+    }
+}
+
 fn config(settings: &Settings) -> Result<Arc<ClientConfig>, TlsError> {
     let trust = trust(settings);
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-    let builder = match (trust.path, settings.auth_server && !settings.test_mode) {
-        ("", true) => {
-            let why = "`tls.client.authServer=true` needs the certificates that servers' ones must lead to";
-            return Err(TlsError::Missing { key: trust.key, why });
+    let builder = match trust.path {
+        _ if accepts_any(settings) => {
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider())))
         }
-        ("", false) => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider()))),
+        "" => {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            builder.with_root_certificates(roots)
+        }
         _ => builder.with_root_certificates(trust.roots()?),
     };
     let password = ConfiguredFile { key: "tls.client.keyPassword", path: &settings.client_key_password };
@@ -149,8 +181,7 @@ fn config(settings: &Settings) -> Result<Arc<ClientConfig>, TlsError> {
     Ok(Arc::new(config))
 }
 
-/// Accepts every certificate, as RocketMQ's client does unless `tls.client.authServer` is set. Signatures are still
-/// checked, so the peer has the key that belongs to its certificate.
+/// Accepts every certificate. Signatures are still checked, so the peer has the key that belongs to its certificate.
 #[derive(Debug)]
 pub(super) struct AcceptAnyCertificate(pub Arc<CryptoProvider>);
 

@@ -1,6 +1,6 @@
 //! Reads certificates and keys from PEM files.
 
-use super::TlsError;
+use super::{Authority, TlsError, expiry};
 use crate::text_file;
 use std::io::ErrorKind;
 use std::time::SystemTime;
@@ -45,11 +45,25 @@ impl ConfiguredFile<'_> {
     }
 
     pub(super) fn roots(self) -> Result<RootCertStore, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for certificate in self.certificates()? {
+        let (mut roots, certificates) = (RootCertStore::empty(), self.certificates()?);
+        // An authority may stay in the file after its successor has come.
+        expiry::note(self.path, expiry::of(&certificates).max());
+        for certificate in certificates {
             roots.add(certificate).map_err(|e| self.failed(e))?;
         }
         Ok(roots)
+    }
+
+    /// Certificates that all have to be valid.
+    fn chain(self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+        self.certificates().inspect(|chain| expiry::note(self.path, expiry::of(chain).min()))
+    }
+
+    pub(super) fn authority(self) -> Result<Authority, TlsError> {
+        let PrivateKeyDer::Pkcs8(key) = self.private_key()? else {
+            return Err(self.failed("want its key as PKCS #8: `openssl pkcs8 -topk8 -nocrypt -in KEY` converts it"));
+        };
+        Ok(Authority { certificate: self.chain()?[0].to_vec(), key: key.secret_pkcs8_der().to_vec() })
     }
 
     /// When the file was last changed. `None` if the file cannot be seen, which counts as a change as well.
@@ -76,7 +90,7 @@ pub(super) fn identity(
         ("", "") => Ok(None),
         ("", _) => Err(TlsError::Missing { key: cert.key, why: "a key is configured without its certificate" }),
         (_, "") => Err(TlsError::Missing { key: key.key, why: "a certificate is configured without its key" }),
-        _ => Ok(Some((cert.certificates()?, key.private_key()?))),
+        _ => Ok(Some((cert.chain()?, key.private_key()?))),
     }
 }
 

@@ -21,7 +21,7 @@ use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::server::ClientHello;
 use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{ClientConfig, ConnectionCommon, ServerConfig};
+use tokio_rustls::rustls::{ClientConfig, CommonState, ConnectionCommon, ServerConfig};
 use tokio_rustls::{LazyConfigAcceptor, StartHandshake, TlsConnector, TlsStream};
 
 const PROTOCOL: &[u8] = b"baton-replica";
@@ -31,7 +31,7 @@ const REFUSED: &str = "the peer has another shared secret, or something between 
 /// Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SecretTls {
-    secret: Arc<Secret>,
+    pub secret: Secret,
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
 }
@@ -48,15 +48,19 @@ impl SecretTls {
         let mut server = server.with_no_client_auth().with_single_cert(chain, key)?;
         server.alpn_protocols = vec![PROTOCOL.to_vec()];
         server.send_tls13_tickets = 0;
-        Ok(SecretTls { secret: Arc::new(secret), client: Arc::new(client), server: Arc::new(server) })
+        Ok(SecretTls { secret, client: Arc::new(client), server: Arc::new(server) })
     }
 
-    /// Fails unless the server proves that it knows the secret. The caller sets the deadline.
+    /// Fails unless the server proves that it knows the secret. The caller sets the deadline. See also
+    /// [`is_not_offered`].
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<TlsStream<S>> {
         let name = ServerName::try_from("localhost").map_err(io::Error::other)?;
-        let mut stream = TlsConnector::from(self.client.clone()).connect(name, stream).await?;
+        let mut stream = TlsConnector::from(self.client.clone()).connect(name, stream).await.map_err(not_offered)?;
+        if !SecretTls::is_used(stream.get_ref().1) {
+            return Err(not_offered("it has chosen another protocol"));
+        }
         let key = exported_key(stream.get_ref().1)?;
-        let secret = &self.secret.secret_key;
+        let secret = &self.secret.keys().current;
         stream.write_all(&signature::sign(secret, SignaturePurpose::TlsClient, &[&key])).await?;
         stream.flush().await?;
         let mut given = [0; SIGNATURE_SIZE];
@@ -70,6 +74,11 @@ impl SecretTls {
     /// Fails unless the client proves that it knows the secret. The caller sets the deadline.
     pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<TlsStream<S>> {
         self.go_on(LazyConfigAcceptor::new(Default::default(), stream).await?).await
+    }
+
+    /// Once the connection is open, this shows that the peer has proved the secret.
+    pub(crate) fn is_used(session: &CommonState) -> bool {
+        session.alpn_protocol() == Some(PROTOCOL)
     }
 
     pub(super) fn is_wanted(hello: &ClientHello<'_>) -> bool {
@@ -86,11 +95,21 @@ impl SecretTls {
         let mut given = [0; SIGNATURE_SIZE];
         stream.read_exact(&mut given).await?;
         let fits = |secret: &&str| signature::verify(secret, SignaturePurpose::TlsClient, &[&key], &given);
-        let secret = self.secret.accepted().find(fits).ok_or_else(|| io::Error::other(REFUSED))?;
+        let keys = self.secret.keys();
+        let secret = keys.accepted().find(fits).ok_or_else(|| io::Error::other(REFUSED))?;
         stream.write_all(&signature::sign(secret, SignaturePurpose::TlsServer, &[&key])).await?;
         stream.flush().await?;
         Ok(stream.into())
     }
+}
+
+fn not_offered(why: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, format!("the peer offers no TLS with the shared secret ({why})"))
+}
+
+/// Whether [`SecretTls::connect`] has failed as it does at RocketMQ's servers, and at those without a secret.
+pub fn is_not_offered(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::Unsupported
 }
 
 fn exported_key<Side>(session: &ConnectionCommon<Side>) -> io::Result<[u8; 32]> {
@@ -100,14 +119,13 @@ fn exported_key<Side>(session: &ConnectionCommon<Side>) -> io::Result<[u8; 32]> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::JavaSignature;
+    use crate::access::{JavaSignature, Keys, OtherKey};
     use tokio::io::duplex;
     use tokio_rustls::TlsAcceptor;
 
     fn with(secret: &str, other: Option<&str>) -> SecretTls {
-        let (secret_key, other_key) = (secret.to_owned(), other.map(str::to_owned));
-        SecretTls::new(Secret { access_key: "baton".into(), secret_key, other_key, java: JavaSignature::Refused })
-            .unwrap()
+        let keys = Keys { other: other.map(|key| OtherKey::Next(key.to_owned())), ..Keys::only(secret) };
+        SecretTls::new(Secret::fixed("baton", keys, JavaSignature::Refused)).unwrap()
     }
 
     #[tokio::test]

@@ -18,6 +18,8 @@ use tracing::{info, warn};
 
 /// How often the files are checked for a renewed certificate.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// How often a server issues its certificate anew, if it has the authority.
+const ISSUE_EVERY: Duration = Duration::from_secs(24 * 3600);
 
 /// A listener's certificate, read again when its files change.
 #[derive(Debug)]
@@ -27,7 +29,7 @@ pub struct ServerTls {
     config: ArcSwapOption<ServerConfig>,
     /// For gRPC clients while there is no certificate.
     self_signed: OnceLock<Option<Arc<ServerConfig>>>,
-    replicas: OnceLock<SecretTls>,
+    peers: OnceLock<SecretTls>,
 }
 
 /// Whether a port serves the gRPC calls of clients.
@@ -56,20 +58,20 @@ impl ServerTls {
             let why = "`tls.server.mode=enforcing` needs a certificate and its key";
             return Err(TlsError::Missing { key: "tls.server.certPath", why });
         }
-        if config.is_some() && settings.server_cert.is_empty() {
+        if config.is_some() && settings.server_cert.is_empty() && settings.authority.is_empty() {
             warn!("`tls.test.mode.enable=true`: serving a certificate that nobody can check");
         }
         Ok(Some(ServerTls {
             settings: settings.clone(),
             config: ArcSwapOption::new(config),
             self_signed: OnceLock::new(),
-            replicas: OnceLock::new(),
+            peers: OnceLock::new(),
         }))
     }
 
     /// Also serves clients that ask for [`SecretTls`]. The secret takes the place of a client's certificate.
-    pub fn admit_replicas(&self, tls: SecretTls) {
-        self.replicas.get_or_init(|| tls);
+    pub(super) fn admit_peers(&self, tls: SecretTls) {
+        self.peers.get_or_init(|| tls);
     }
 
     pub(crate) fn admits_plain(&self) -> bool {
@@ -87,19 +89,20 @@ impl ServerTls {
         };
         let missing = || io::Error::other("TLS without `tls.server.certPath` and `tls.server.keyPath`");
         let configured = self.config.load_full();
-        if configured.is_none() && grpc == Grpc::NotServed {
+        if configured.is_none() && grpc == Grpc::NotServed && self.peers.get().is_none() {
             return Err(missing());
         }
         let begun = LazyConfigAcceptor::new(Default::default(), transport(stream)).await;
         let begun = begun.map_err(|error| if configured.is_some() { error } else { missing() })?;
         if SecretTls::is_wanted(&begun.client_hello()) {
-            let refused = || io::Error::other("a replica with `haTlsMode=enforcing`, but this one has no `haTlsMode`");
-            return self.replicas.get().ok_or_else(refused)?.go_on(begun).await;
+            let refused = || io::Error::other("the peer has a shared secret, and this server has none");
+            return self.peers.get().ok_or_else(refused)?.go_on(begun).await;
         }
         if let Some(config) = configured {
             return Ok(TlsStream::Server(begun.into_stream(for_port(config)).await?));
         }
         let wants_grpc = begun.client_hello().alpn().is_some_and(|mut offered| offered.any(|it| it == b"h2"));
+        let wants_grpc = wants_grpc && grpc != Grpc::NotServed;
         let make = || config(&Settings { test_mode: true, ..self.settings.clone() }).ok().flatten();
         let config = wants_grpc.then(|| self.self_signed.get_or_init(make).clone()).flatten().ok_or_else(missing)?;
         Ok(TlsStream::Server(begun.into_stream(for_port(config)).await?))
@@ -108,19 +111,21 @@ impl ServerTls {
     /// Uses renewed files for new connections. Never returns. Certificate and key are replaced one after the other, and
     /// until they fit each other again the old pair is served.
     pub(crate) async fn follow_files(&self) {
-        let mut served = self.stamps();
+        let (mut served, mut since) = (self.stamps(), SystemTime::now());
         let mut failing = false;
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             let stamps = self.stamps();
-            if stamps == served {
+            // Certificates go by the wall clock, which may also have been set back.
+            let is_due = !self.settings.authority.is_empty() && !since.elapsed().is_ok_and(|age| age < ISSUE_EVERY);
+            if stamps == served && !is_due {
                 continue;
             }
             match config(&self.settings) {
                 Ok(config) => {
                     self.config.store(config);
                     info!(path = self.settings.server_cert, "serving the renewed certificate");
-                    (served, failing) = (stamps, false);
+                    (served, since, failing) = (stamps, SystemTime::now(), false);
                 }
                 Err(why) if !failing => {
                     warn!(%why, "the renewed certificate cannot be served yet; the old one still is");
@@ -131,9 +136,9 @@ impl ServerTls {
         }
     }
 
-    fn stamps(&self) -> [Option<SystemTime>; 3] {
+    fn stamps(&self) -> [Option<SystemTime>; 4] {
         let it = &self.settings;
-        [certificate(it), private_key(it), trust(it)].map(ConfiguredFile::changed_at)
+        [certificate(it), private_key(it), authority(it), trust(it)].map(ConfiguredFile::changed_at)
     }
 }
 
@@ -145,14 +150,29 @@ fn private_key(settings: &Settings) -> ConfiguredFile<'_> {
     ConfiguredFile { key: "tls.server.keyPath", path: &settings.server_key }
 }
 
+fn authority(settings: &Settings) -> ConfiguredFile<'_> {
+    ConfiguredFile { key: "tls.server.authorityPath", path: &settings.authority }
+}
+
 fn trust(settings: &Settings) -> ConfiguredFile<'_> {
     ConfiguredFile { key: "tls.server.trustCertPath", path: &settings.server_trust }
 }
 
 fn config(settings: &Settings) -> Result<Option<Arc<ServerConfig>>, TlsError> {
     let password = ConfiguredFile { key: "tls.server.keyPassword", path: &settings.server_key_password };
+    let names: Vec<_> = crate::properties::list(&settings.names).map(str::to_owned).collect();
+    if names.is_empty() != settings.authority.is_empty() {
+        let key = if names.is_empty() { "tls.server.names" } else { authority(settings).key };
+        return Err(TlsError::Missing { key, why: "a server issues its certificate from an authority, for names" });
+    }
     let identity = match identity(certificate(settings), private_key(settings), password)? {
+        Some(_) if !names.is_empty() => {
+            return Err(TlsError::Refused(
+                "`tls.server.authorityPath` replaces `tls.server.certPath`: remove one".into(),
+            ));
+        }
         Some(identity) => identity,
+        None if !names.is_empty() => authority(settings).authority()?.issue(names)?,
         None if settings.test_mode => self_signed()?,
         None => return Ok(None),
     };
@@ -195,8 +215,7 @@ fn client_verifier(settings: &Settings) -> Result<Option<Arc<dyn ClientCertVerif
 }
 
 pub(super) fn self_signed() -> Result<Identity, TlsError> {
-    let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned(), "127.0.0.1".to_owned()]);
-    let made = made.map_err(|e| TlsError::Refused(format!("cannot make a certificate: {e}")))?;
+    let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned(), "127.0.0.1".to_owned()])?;
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der());
     let key = key.map_err(|e| rustls::Error::General(e.to_owned()))?;
     Ok((vec![made.cert.der().clone()], key))

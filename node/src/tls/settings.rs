@@ -42,14 +42,21 @@ pub struct Settings {
     /// The private key of that certificate, an unencrypted PEM file. Default: none.
     #[serde(rename = "tls.server.keyPath")]
     pub server_key: String,
-    /// The process connects to other servers with TLS.
+    /// Instead of those two: a PEM file with an authority's certificate and its PKCS #8 key. The server then issues
+    /// and renews its certificate itself. Default: none.
+    #[serde(rename = "tls.server.authorityPath")]
+    pub authority: String,
+    /// The host names and addresses in that certificate, separated by `;`. Default: none.
+    #[serde(rename = "tls.server.names")]
+    pub names: String,
+    /// The process connects to other servers with TLS and checks their certificates, even if it has the secret.
     #[serde(rename = "tls.enable")]
     pub enable: bool,
-    /// The process trusts only servers whose certificate was issued by one in this PEM file. Without the file it
-    /// accepts any certificate. Default: none.
+    /// The process trusts only servers whose certificate was issued by one in this PEM file. Default: the system's
+    /// authorities.
     #[serde(rename = "tls.client.trustCertPath")]
     pub client_trust: String,
-    /// The process does not start with `tls.enable=true` but without `tls.client.trustCertPath`.
+    /// The process checks servers' certificates even with `tls.test.mode.enable`. RocketMQ: checks none without it.
     #[serde(rename = "tls.client.authServer")]
     pub auth_server: bool,
     /// Whether clients must show a certificate. `require` needs `tls.server.authClient=true` and

@@ -28,8 +28,30 @@ fn what_would_check_nothing_is_refused() {
     );
     let unasked = Settings { need_client_auth: ClientAuth::None, auth_client: true, ..require };
     assert!(refused(unasked).contains("checks nothing"));
-    let server = Settings { enable: true, auth_server: true, ..Settings::default() };
-    assert!(refused(server).contains("`tls.client.trustCertPath` is missing"));
+}
+
+#[test]
+fn any_certificate_is_accepted_only_in_test_mode() {
+    let checks = |test_mode, auth_server| {
+        let settings = Settings { enable: true, test_mode, auth_server, ..Settings::default() };
+        ClientTls::new(&settings).unwrap().unwrap().checks_servers()
+    };
+    assert_eq!([checks(false, false), checks(true, false), checks(true, true)], [true, false, true]);
+}
+
+#[test]
+fn a_certificate_is_reported_two_weeks_before_it_expires() {
+    let folder = tempfile::tempdir().unwrap();
+    let (key, mut params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::default());
+    params.not_after = rcgen::date_time_ymd(2001, 9, 9);
+    let path = folder.path().join("server.pem").display().to_string();
+    std::fs::write(&path, params.self_signed(&key).unwrap().pem() + &key.serialize_pem()).unwrap();
+    Tls::new(&Settings { server_cert: path.clone(), server_key: path, ..Settings::default() }).unwrap();
+    let expires = first_expiry().unwrap();
+    let warning = |days_before: i64| expiry_warning(expires, 1_000 * (expires - days_before * 86_400));
+    assert_eq!(warning(15), None);
+    assert_eq!(warning(2).unwrap(), "a certificate expires at 2001-09-09T00:00:00Z");
+    assert_eq!(warning(-1).unwrap(), "a certificate has expired at 2001-09-09T00:00:00Z");
 }
 
 #[test]

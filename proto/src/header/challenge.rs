@@ -12,6 +12,8 @@ header! {
         dialled: String = "dialledAddress",
         /// The server's address by the client's socket.
         reached: String = "reachedAddress",
+        /// The client has connected in plain text, because this server seemed to know no TLS with the secret.
+        tried_tls: Option<bool> = "triedTls",
     }
     pub struct ChallengeResponse {
         /// Absent if this server needs no signature, or would accept none on this connection. In the second case the
@@ -19,5 +21,7 @@ header! {
         challenge: Option<String> = "challenge",
         /// In the answer to a signed request, instead of a challenge: the server's proof that it has the secret.
         proof: Option<String> = "proof",
+        /// The answer to `triedTls` of a server that does know it. It then gives neither challenge nor proof.
+        offers_tls: Option<bool> = "offersTls",
     }
 }

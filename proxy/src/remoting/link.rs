@@ -136,7 +136,8 @@ impl Transport for Remoting {
         let client = self.proxy.client.clone().with_handler(self.way_back(own_link.clone()));
         // Older brokers close a connection that begins with a PROXY header.
         let client = client.on_behalf_of(&self.client, target.access != Access::Foreign);
-        let Link { connection: link, checks_users } = forwarding::remoting::connect(&client, target).await?;
+        let Link { connection: link, checks_users } =
+            forwarding::remoting::connect(&client, target, self.proxy.user.as_ref()).await?;
         let checked = self.proxy.check_broker(&target.address, checks_users);
         *self.objection.lock() = checked.clone().err();
         checked?;

@@ -390,7 +390,7 @@ impl Connection<'_> {
         self.stream.read_exact(&mut signature).await?;
         let expected = self.link.to_sign(SignaturePurpose::Master, own);
         match decode_signature(&signature)? {
-            Decoded::Complete(it, _) if expected.verify(&secret.secret_key, &it) => Ok(()),
+            Decoded::Complete(it, _) if expected.verify(&secret.keys().current, &it) => Ok(()),
             _ => anyhow::bail!("wrong signature"),
         }
     }
@@ -439,7 +439,7 @@ impl SlaveEnvironment for Connection<'_> {
              and controllerSecretKey",
         )?;
         let asked = self.link.to_sign(SignaturePurpose::Replication, challenge);
-        self.send(&encode_signature(&asked.sign(&secret.secret_key)));
+        self.send(&encode_signature(&asked.sign(&secret.keys().current)));
         Ok(())
     }
 

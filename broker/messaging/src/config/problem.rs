@@ -58,8 +58,10 @@ pub enum ConfigProblem {
          the file of each replica and with the controllers' secret: replicas prove with it who they are"
     )]
     NoInnerCredentials,
-    #[error("`initAuthenticationUser`: want {{\"username\":\"…\",\"password\":\"…\"}} with neither of them empty")]
-    InitUser,
+    #[error("`{0}`: want {{\"username\":\"…\",\"password\":\"…\"}} with neither of them empty")]
+    InitUser(&'static str),
+    #[error("{0}")]
+    Access(String),
     #[error("`initAuthenticationUser` has the name of the shared secret, but another password: remove this line")]
     InitUserHasSecretsName,
     #[error("{0}")]
@@ -108,12 +110,7 @@ pub enum ConfigProblem {
     #[error("`haListenPort={0}` equals `listenPort`: leave it out to use listenPort + 1")]
     SamePort(u16),
     #[error(
-        "`innerClientAuthenticationCredentials`: want {{\"accessKey\":\"…\",\"secretKey\":\"…\"}} with neither of them \
-         empty"
-    )]
-    Credentials,
-    #[error(
-        "`{0}` is missing: `controllerAclEnable=true` needs controllerAccessKey and controllerSecretKey, or \
+        "`{0}` is missing: `controllerAclEnable=true` needs secretFile, controllerSecretKey or \
          innerClientAuthenticationCredentials"
     )]
     NoCredentials(&'static str),
@@ -124,7 +121,7 @@ pub enum ConfigProblem {
     TwoSecrets { key: &'static str, other: &'static str },
     #[error(
         "`haTlsMode` needs the shared secret, with which replicas prove who they are: give each the same \
-         controllerAccessKey and controllerSecretKey"
+         secretFile"
     )]
     HaTlsWithoutSecret,
     #[error("the archive: {0} (docs/BACKUP.md)")]
@@ -163,81 +160,15 @@ fn trusted(list: &str) -> Result<(), ConfigProblem> {
     bad.map_or(Ok(()), |it| Err(ConfigProblem::Trusted(it.to_owned())))
 }
 
-/// As the key's text holds them.
-#[derive(serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Credentials {
-    access_key: String,
-    secret_key: String,
-}
-
-/// As the key's text holds it.
-#[derive(serde::Deserialize)]
-struct InitUser {
-    username: String,
-    password: String,
-}
-
 impl Config {
-    /// The super users that a broker with access control 2.0 always has: the operators' first, and the one with which
-    /// RocketMQ's slaves and proxies sign.
-    pub fn init_users(&self) -> Result<Vec<(String, String)>, ConfigProblem> {
-        if !self.has_users() {
-            return Ok(Vec::new());
-        }
-        let text = self.init_authentication_user.trim();
-        let first = match serde_json::from_str(text) {
-            _ if text.is_empty() => None,
-            Ok(InitUser { username, password }) if !username.is_empty() && !password.is_empty() => {
-                Some((username, password))
-            }
-            _ => return Err(ConfigProblem::InitUser),
-        };
-        match (first, self.credentials()?) {
-            (Some(user), Some(secret)) if user.0 == secret.0 && user.1 != secret.1 => {
-                Err(ConfigProblem::InitUserHasSecretsName)
-            }
-            (first, secret) => Ok(first.into_iter().chain(secret).collect()),
-        }
-    }
-
-    /// Access key and secret, if requests are to be signed.
-    pub fn credentials(&self) -> Result<Option<(String, String)>, ConfigProblem> {
-        let text = self.inner_client_authentication_credentials.trim();
-        if text.is_empty() {
-            return self.access.credentials().map_err(ConfigProblem::NoCredentials);
-        }
-        match serde_json::from_str(text) {
-            Ok(Credentials { access_key, secret_key }) if !access_key.is_empty() && !secret_key.is_empty() => {
-                Ok(Some((access_key, secret_key)))
-            }
-            // Not what stands there: it may be the secret.
-            _ => Err(ConfigProblem::Credentials),
-        }
-    }
-
-    /// Access key and secret that controllers and slaves have to sign with, if they have to. With access control for
-    /// clients they have to, because nobody else may speak for them.
-    pub fn wanted_credentials(&self) -> Result<Option<(String, String)>, ConfigProblem> {
-        let access = &self.access;
-        if self.has_access_control() && !access.controller_acl_enable {
-            return self.credentials();
-        }
-        match (access.controller_access_key.is_empty(), access.controller_secret_key.is_empty()) {
-            _ if !access.controller_acl_enable => Ok(None),
-            (true, true) => self.credentials(),
-            _ => access.credentials().map_err(ConfigProblem::NoCredentials),
-        }
-    }
-
     /// Everything that is wrong; what no single value can tell included.
     pub fn problems(&self) -> Vec<ConfigProblem> {
         let mut all = self.unserved();
         all.extend(self.wrong_numbers());
         all.extend(self.two_secrets());
         let checks = [
-            self.credentials().map(drop),
-            self.wanted_credentials().map(drop),
+            self.access.trusted_networks().map(drop).map_err(ConfigProblem::Access),
+            self.wanted_secret().map(drop),
             self.init_users().map(drop),
             self.check_access_control(),
             name("brokerClusterName", &self.broker_cluster_name),
@@ -258,7 +189,12 @@ impl Config {
             self.check_archive(),
             self.check_acknowledgement(),
         ];
-        all.extend(checks.into_iter().filter_map(Result::err));
+        for problem in checks.into_iter().filter_map(Result::err) {
+            // Each check that needs the secret fails with it.
+            if !all.contains(&problem) {
+                all.push(problem);
+            }
+        }
         let paths = [
             ("storePathRootDir", &self.store_path_root_dir),
             ("storePathCommitLog", &self.store_path_commit_log),
@@ -314,7 +250,7 @@ impl Config {
     /// of the two keys gets a problem, so that both lines are named.
     fn two_secrets(&self) -> Vec<ConfigProblem> {
         const INNER: &str = "innerClientAuthenticationCredentials";
-        let key = match (self.credentials(), self.wanted_credentials()) {
+        let key = match (self.credentials(), self.wanted_secret().map(|it| it.map(|it| it.credentials()))) {
             (Ok(Some(own)), Ok(Some(wanted))) if own.0 != wanted.0 => "controllerAccessKey",
             (Ok(Some(own)), Ok(Some(wanted))) if own.1 != wanted.1 => "controllerSecretKey",
             _ => return Vec::new(),
@@ -354,7 +290,7 @@ impl Config {
     }
 
     fn check_replica_tls(&self) -> Result<(), ConfigProblem> {
-        if self.replica_tls()?.is_some() && self.tls.server_mode == Mode::Disabled {
+        if self.replica_tls()?.is_some_and(|it| it.is_enforced) && self.tls.server_mode == Mode::Disabled {
             return Err(ConfigProblem::HaTls(
                 "replicas call each other with TLS: remove `tls.server.mode=disabled`".into(),
             ));
@@ -459,7 +395,9 @@ impl Config {
             let (key, value) = ("deduplicationWindowMessages", self.deduplication_window_messages as i64);
             wrong.push(ConfigProblem::OutOfRange { key, value, want: "1 to 50000000" });
         }
-        wrong.extend(node::listener::trusted_proxies(&self.trusted_proxies).err().map(ConfigProblem::TrustedProxies));
+        wrong.extend(
+            node::listener::networks("trustedProxies", &self.trusted_proxies).err().map(ConfigProblem::TrustedProxies),
+        );
         if ![0, 2, 4, 6].contains(&self.broker_permission) {
             let (key, value) = ("brokerPermission", self.broker_permission.into());
             wrong.push(ConfigProblem::OutOfRange { key, value, want: "0, 2 (write), 4 (read) or 6" });

@@ -171,7 +171,7 @@ fn a_broker_does_not_sign_with_one_secret_and_demand_another() {
     let problems = |is_demanded, name: &str, secret: &str| {
         let inner = r#"{"accessKey":"baton","secretKey":"12345678"}"#.into();
         let mut config = Config { inner_client_authentication_credentials: inner, ..Config::default() };
-        config.access.controller_acl_enable = is_demanded;
+        config.access.controller_acl_enable = Some(is_demanded);
         (config.access.controller_access_key, config.access.controller_secret_key) = (name.into(), secret.into());
         config.problems().iter().map(|it| format!("{it}\n")).collect::<String>()
     };
@@ -189,21 +189,22 @@ fn credentials_are_json_and_never_shown() {
     assert_eq!(good.credentials(), Ok(Some(("broker".into(), "12345678".into()))));
     assert!(!format!("{:?}", good.lines()).contains("12345678"));
     assert_eq!(of("").credentials(), Ok(None));
+    let demanded = |it: &Config| it.wanted_secret().map(|secret| secret.map(|it| it.credentials()));
     let wanted = |mut it: Config, key: &str| {
-        it.access.controller_acl_enable = true;
+        it.access.controller_acl_enable = Some(true);
         it.access.controller_access_key = key.to_owned();
         it.access.controller_secret_key = key.to_owned();
-        it.wanted_credentials()
+        demanded(&it)
     };
-    assert_eq!(good.wanted_credentials(), Ok(None), "signing does not mean asking for it");
+    assert_eq!(demanded(&good), Ok(None), "signing does not mean asking for it");
     let mut keys = of("");
     (keys.access.controller_access_key, keys.access.controller_secret_key) = ("broker".into(), "12345678".into());
-    assert_eq!((keys.credentials(), keys.wanted_credentials()), (good.credentials(), Ok(None)));
+    assert_eq!((keys.credentials(), demanded(&keys)), (good.credentials(), good.credentials()), "a secret is demanded");
     assert_eq!(wanted(good.clone(), ""), good.credentials());
     assert_eq!(wanted(good.clone(), "other"), Ok(Some(("other".into(), "other".into()))));
     let guarded = Config { authentication_enabled: true, ..good.clone() };
-    assert_eq!(guarded.wanted_credentials(), good.credentials(), "nobody else speaks for a replica");
-    assert!(matches!(wanted(of(""), ""), Err(ConfigProblem::NoCredentials("controllerAccessKey"))));
+    assert_eq!(demanded(&guarded), good.credentials(), "nobody else speaks for a replica");
+    assert!(matches!(wanted(of(""), ""), Err(ConfigProblem::NoCredentials("controllerSecretKey"))));
     for bad in ["broker:12345678", r#"{"accessKey":"broker"}"#, r#"{"accessKey":"","secretKey":"12345678"}"#] {
         let why = of(bad).validate().unwrap_err().to_string();
         assert!(why.starts_with("`innerClientAuthenticationCredentials`: want") && !why.contains("12345678"), "{why}");

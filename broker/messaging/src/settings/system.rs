@@ -6,7 +6,7 @@ use catalog::json_file::FileError;
 use catalog::topics::{auto_create_template, derived};
 use catalog::{CatalogOptions, Change, groups};
 use proto::Offset;
-use proto::body::{TopicConfig, UserInfo};
+use proto::body::TopicConfig;
 use proto::topic::{self, perm};
 
 impl Config {
@@ -30,15 +30,17 @@ fn system_settings(config: &Config) -> Result<Vec<Change>, FileError> {
     let topics = system_topics(config).into_iter().map(Change::CreateTopic);
     let groups = proto::topic::SYSTEM_GROUPS.map(|it| Change::CreateGroup(groups::auto_created(it)));
     // [`Config::validate`] has refused users that cannot be read.
-    let users = config.init_users().unwrap_or_default().into_iter().map(|(username, password)| {
-        let user_type = Some("Super".to_owned());
-        let (username, password) = (Some(username), Some(password));
-        Change::Directory(auth::Change::CreateUser(UserInfo { username, password, user_type, ..UserInfo::default() }))
-    });
+    let users =
+        config.init_users().unwrap_or_default().into_iter().map(auth::Change::CreateUser).map(Change::Directory);
     // Otherwise a replaced secret would remain the password of a super user.
-    let secret = config.access.secret(config.credentials().unwrap_or_default());
-    let secret =
-        secret.map(|it| auth::Change::SetSecret { name: it.access_key, secret: it.secret_key, former: it.other_key });
+    let secret = config.secret().unwrap_or_default().map(|secret| match (secret.is_password(), secret.keys()) {
+        (true, keys) => auth::Change::SetSecret {
+            name: secret.access_key,
+            secret: keys.current.clone(),
+            former: keys.other().map(str::to_owned),
+        },
+        (false, _) => auth::Change::DeleteUser(secret.access_key),
+    });
     let accounts = config.accounts_folder().filter(|_| config.migrate_auth_from_v1_enabled);
     let migrated = accounts.map(|it| PlainAclFiles::migrated(&it)).transpose()?.unwrap_or_default();
     Ok(topics.chain(groups).chain(users).chain(migrated.into_iter().chain(secret).map(Change::Directory)).collect())

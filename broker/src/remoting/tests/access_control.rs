@@ -331,7 +331,7 @@ async fn nobody_reads_the_shared_secret_and_it_guards_users_that_are_off() {
 
     let demands = |it: &mut Config| {
         signs(it);
-        it.access.controller_acl_enable = true;
+        it.access.controller_acl_enable = Some(true);
     };
     let broker = Fixture::start_on(broker.stop().await, demands).await;
     for code in request::AUTH_CREATE_USER..=request::AUTH_LIST_ACL {

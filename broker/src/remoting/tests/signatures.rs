@@ -25,7 +25,7 @@ async fn asked(by: &Client, broker: &Fixture, code: i32) -> (i32, String) {
 async fn only_who_knows_the_secret_speaks_for_controllers_and_slaves() {
     let broker = Fixture::start_with(|it| {
         it.inner_client_authentication_credentials = r#"{"accessKey":"baton","secretKey":"12345678"}"#.into();
-        it.access.controller_acl_enable = true;
+        it.access.controller_acl_enable = Some(true);
     })
     .await;
     let (known, stranger) = (signer("12345678"), signer("12345679"));
@@ -55,7 +55,7 @@ async fn a_strict_client_uses_only_a_server_that_has_its_secret() {
     for (secret, is_used) in [("12345678", true), ("another", false), ("", false)] {
         let broker = Fixture::start_with(|it| {
             (it.access.controller_access_key, it.access.controller_secret_key) = ("baton".into(), secret.into());
-            it.access.controller_acl_enable = !secret.is_empty();
+            it.access.controller_acl_enable = Some(!secret.is_empty());
         })
         .await;
         let credentials = Some(("baton".to_owned(), "12345678".to_owned()));

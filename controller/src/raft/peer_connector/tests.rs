@@ -1,19 +1,19 @@
 //! Tests which controllers are let in by their signatures.
 
 use super::*;
-use node::access::JavaSignature;
+use node::access::{JavaSignature, Keys};
+use node::remoting::Signing;
+use node::tls::Tls;
 
 const HERE: &str = "10.0.0.2:1";
 
 fn connector(secret: &str) -> PeerConnector {
-    let (access_key, secret_key) = ("controllers".to_owned(), secret.to_owned());
-    let wanted = Secret { access_key: access_key.clone(), secret_key, other_key: None, java: JavaSignature::Refused };
+    let secret = Secret::fixed("controllers", Keys::only(secret), JavaSignature::Refused);
     PeerConnector {
         group: "group1".to_owned(),
-        credentials: Some((access_key, secret.to_owned())),
-        wanted: Some(wanted),
+        options: Tls::default().with_secret(Some(secret.clone())).unwrap().client_options(Signing::Mutual),
+        wanted: Some(secret),
         names: vec!["published:1".to_owned()],
-        tls: None,
     }
 }
 
@@ -55,7 +55,7 @@ fn a_controller_without_the_secret_is_refused() {
     assert!(check_receiver(&opened, 2).is_ok());
     assert!(check_receiver(&opened, 3).is_err(), "passed on to another controller");
     assert!(call(&connector("12345679"), &mut checking, 2).is_err());
-    assert!(call(&PeerConnector { credentials: None, ..connector("") }, &mut checking, 2).is_err());
+    assert!(call(&PeerConnector { options: ClientOptions::default(), ..connector("") }, &mut checking, 2).is_err());
     assert!(call(&PeerConnector { group: "group2".to_owned(), ..connector("12345678") }, &mut checking, 2).is_err());
     let mut open = VerifyingInterceptor::new(PeerConnector { wanted: None, ..connector("12345678") });
     assert!(check_receiver(&open.call(Request::new(())).expect("let in"), 2).is_ok());

@@ -56,6 +56,7 @@ pub(super) async fn connect(
         Err(_) => return Err(failed(format!("no answer within {} ms", options.connect_timeout.as_millis()))),
     };
     let (stream, reached) = stream;
+    let tried_tls = options.secret.is_some() && !matches!(stream, Socket::Tls(_));
     let shared = Arc::new(Shared {
         address: address.to_owned(),
         pending: Pending::new(address.to_owned()),
@@ -72,7 +73,7 @@ pub(super) async fn connect(
     let window = on_behalf.map(|it| Window::new(it.output.clone()));
     tokio::spawn(task::run(stream, Arc::clone(&shared), handler, window));
     let mut connection = ClientConnection { address: address.to_owned(), shared, signer: Signer::Nobody };
-    Signer::agree(&mut connection, reached, options).await.map_err(failed)?;
+    Signer::agree(&mut connection, reached, tried_tls, options).await.map_err(failed)?;
     is_agreed.store(true, Ordering::Release);
     Ok(connection)
 }
@@ -83,19 +84,23 @@ async fn open(
     options: &ClientOptions,
     proxy_header: Option<ProxyHeader>,
 ) -> io::Result<(Socket, SocketAddr)> {
-    let mut stream = crate::resolver::connect_from(options.source, address).await?;
-    configure(&stream)?;
-    if let Some(header) = proxy_header {
-        header.write(&mut stream).await?;
-    }
-    let reached = stream.peer_addr()?;
-    match &options.tls {
-        None => Ok((stream.into(), reached)),
-        Some(tls) => {
-            let stream = tls.connect(stream, address).await.map_err(|e| io::Error::other(format!("TLS: {e}")))?;
-            Ok((stream, reached))
+    let dial = async || {
+        let mut stream = crate::resolver::connect_from(options.source, address).await?;
+        configure(&stream)?;
+        if let Some(header) = proxy_header {
+            header.write(&mut stream).await?;
+        }
+        stream.peer_addr().map(|reached| (stream, reached))
+    };
+    if let Some(tls) = options.tls.clone().or_else(|| options.secret.clone().map(Into::into)) {
+        let (stream, reached) = dial().await?;
+        match tls.connect(stream, address).await {
+            Ok(socket) => return Ok((socket, reached)),
+            Err(error) if options.tls.is_none() && crate::tls::is_not_offered(&error) => {}
+            Err(error) => return Err(io::Error::other(format!("TLS: {error}"))),
         }
     }
+    dial().await.map(|(stream, reached)| (stream.into(), reached))
 }
 
 fn configure(stream: &TcpStream) -> io::Result<()> {

@@ -17,12 +17,18 @@ pub(super) enum Signer {
 impl Signer {
     /// Gives a new connection its signer. Asks the server for a challenge, if `options` say so. Fails if the
     /// server does not answer, or does not prove what [`Signing::Mutual`] demands.
+    ///
+    /// A client that has `tried_tls` in vain says so. A server that offers it then refuses plain text. The signed
+    /// request for its proof repeats that, so an attacker in between cannot make a strict client use plain text.
     pub(super) async fn agree(
         connection: &mut ClientConnection,
         reached: SocketAddr,
+        tried_tls: bool,
         options: &ClientOptions,
     ) -> Result<(), String> {
-        let Some((access_key, secret)) = options.credentials.clone() else { return Ok(()) };
+        let credentials = options.secret.as_ref().map(|it| it.secret.credentials()).or(options.credentials.clone());
+        let is_needed = |_: &_| options.signing != Signing::Unsigned || tried_tls;
+        let Some((access_key, secret)) = credentials.filter(is_needed) else { return Ok(()) };
         if options.signing == Signing::RocketMq {
             connection.signer = Signer::RocketMq { access_key, secret };
             return Ok(());
@@ -32,10 +38,17 @@ impl Signer {
             nonce: proto::signature::text(rand::random()),
             dialled: connection.address.clone(),
             reached: crate::remoting::canonical(reached),
+            tried_tls: tried_tls.then_some(true),
         };
         let asked = Frame::request(request::BATON_CHALLENGE).with_header(&hello);
         let answer = connection.start(asked.clone(), options.connect_timeout).await.map_err(|e| e.to_string())?;
-        let ChallengeRequest { access_key, nonce, dialled, reached } = hello;
+        if header(&answer).offers_tls == Some(true) {
+            return Err("it offers TLS with the shared secret, but the handshake has failed".to_owned());
+        }
+        if options.signing == Signing::Unsigned {
+            return Ok(());
+        }
+        let ChallengeRequest { access_key, nonce, dialled, reached, .. } = hello;
         let Some(challenge) = header(&answer).challenge else {
             // RocketMQ's servers do not know the request.
             if options.signing == Signing::Challenge && answer.code != response::SUCCESS {
@@ -87,7 +100,7 @@ fn unproven(answer: &Frame) -> String {
     let said =
         if answer.remark.is_some() { format!(". It says: {}", String::from_iter(remark)) } else { String::new() };
     format!(
-        "it does not prove that it has the shared secret: give it that secret and `controllerAclEnable=true`, or set \
-         `controllerAclStrict=false` here{said}"
+        "it does not prove that it has the shared secret: give it that secret, or here use `controllerSecretKey` without \
+         `controllerAclStrict`{said}"
     )
 }

@@ -476,8 +476,15 @@ mod tests {
         socket2::SockRef::from(&stream).set_send_buffer_size(LARGE / 64).unwrap();
         let (address, limits) = (AddressShare::new(&Arc::new(2.into()), 1, usize::MAX), Limits::default());
         let (long_work, stop, graceful_stop, mut input) = Default::default();
-        let (connection, outbound) =
-            Connection::new((peer, peer), peer, limits.output.clone(), long_work, stop, graceful_stop);
+        let (connection, outbound) = Connection::new(
+            (peer, peer),
+            peer,
+            crate::listener::Standing::Trusted,
+            limits.output.clone(),
+            long_work,
+            stop,
+            graceful_stop,
+        );
         Frame::request(1).encode(&mut input);
         tokio::spawn(serve(
             stream.into(),

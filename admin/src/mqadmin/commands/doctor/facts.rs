@@ -5,6 +5,7 @@ use crate::mqadmin::commands::values::Values;
 use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
+use node::tls::EXPIRY_KEY;
 use proto::body::{ClusterInfo, ProxyList, ProxyReport, ReplicasInfo, SubscriptionGroupConfig};
 use proto::code::request;
 use proto::remoting::Frame;
@@ -23,6 +24,9 @@ pub(super) struct Facts {
     pub proxies: BTreeMap<String, ProxyReport>,
     /// By the names of the sets whose masters have answered.
     pub consumers: BTreeMap<String, Answer<Consumers>>,
+    /// When the first certificate of each server expires, in seconds since 1970. Proxies report theirs as a problem.
+    pub certificates: BTreeMap<String, i64>,
+    pub now_ms: i64,
     /// Of this host: the hard limit of open files, and `vm.max_map_count`.
     pub file_limit: Option<u64>,
     pub map_limit: Option<u64>,
@@ -101,7 +105,10 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
     let admin = Admin::new(AdminOptions { credentials, ..admin.options().clone() });
     let controllers = join_all(groups.iter().map(|(named, sets)| controllers(&admin, named, sets))).await;
     let map_limit = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok().and_then(|it| it.trim().parse().ok());
+    let certificates = certificates(&context.admin, &nameservers, &admin, &controllers, &sets).await;
     Ok(Facts {
+        certificates,
+        now_ms: wall_ms(),
         nameservers,
         sets,
         controllers,
@@ -110,6 +117,27 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
         file_limit: getrlimit(Resource::Nofile).maximum,
         map_limit,
     })
+}
+
+async fn certificates(
+    for_nameservers: &Admin,
+    nameservers: &[Nameserver],
+    for_controllers: &Admin,
+    controllers: &[Controllers],
+    sets: &BTreeMap<String, Vec<Replica>>,
+) -> BTreeMap<String, i64> {
+    let ask = async |(admin, kind, address, code): (&Admin, &str, &String, i32)| {
+        let answer = admin.succeed(address, Frame::request(code)).await.ok()?;
+        Some((format!("{kind} {address}"), answer.ext.get(EXPIRY_KEY)?.parse().ok()?))
+    };
+    let nameservers = nameservers.iter().filter(|it| it.cluster.is_ok());
+    let nameservers = nameservers.map(|it| (for_nameservers, "nameserver", &it.address, request::GET_NAMESRV_CONFIG));
+    let controllers = controllers.iter().flat_map(|group| &group.named).filter(|it| it.1.is_ok());
+    let controllers =
+        controllers.map(|it| (for_controllers, "controller", &it.0, request::CONTROLLER_GET_METADATA_INFO));
+    let of_broker = |it: &Replica| Some((format!("broker {}", it.address), it.values()?.number(EXPIRY_KEY)? as i64));
+    let asked = join_all(nameservers.chain(controllers).map(ask)).await;
+    asked.into_iter().flatten().chain(sets.values().flatten().filter_map(of_broker)).collect()
 }
 
 /// RocketMQ's nameservers know none.

@@ -76,6 +76,16 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
         let cure = "check the ports and the network of the proxy's host; its log has more (PROXY.md)";
         proxy.problems.iter().for_each(|problem| found.add("proxy", &format!("proxy {address}"), problem, cure));
     }
+    for (server, expires) in &facts.certificates {
+        if let Some(problem) = node::tls::expiry_warning(*expires, facts.now_ms) {
+            found.add(
+                "certificate",
+                server,
+                problem,
+                "replace its file, which is in force within seconds (SECURITY.md)",
+            );
+        }
+    }
     let replicas = || facts.sets.values().flatten();
     if let Some(versions) = differing(replicas(), "brokerVersionDesc").or(differing(replicas(), "batonBuild")) {
         found.add("versions", "brokers", format!("versions differ: {versions}"), "finish the upgrade (UPGRADING.md)");
@@ -309,13 +319,16 @@ impl Findings {
     }
 
     fn settings(&mut self, subject: &str, values: &Values) {
-        let (is_exposed, is_elected) = (!is_loopback(values.text("bindAddress")), !values.controllers().is_empty());
+        // A broker that does not know the key trusts everybody.
+        let trusts_all = values.0.get("trustedNetworks").is_none_or(|networks| networks.contains("/0"));
+        let is_exposed = trusts_all && !is_loopback(values.text("bindAddress"));
+        let is_elected = !values.controllers().is_empty();
         if is_exposed && !values.is_on("authenticationEnabled") && !values.is_on("aclEnable") {
             let problem = "anybody who reaches the port can read, send and delete";
             self.add("no-users", subject, problem, "create users, and set `authenticationEnabled=true` (SECURITY.md)");
         }
         if is_exposed && is_elected && !values.is_on("controllerAclEnable") {
-            let cure = "give all servers a shared secret, with `controllerAclEnable=true` (SECURITY.md)";
+            let cure = "give all servers a shared secret, or narrow `trustedNetworks` (SECURITY.md)";
             self.add("no-secret", subject, "anybody who reaches the port can pose as a controller or a slave", cure);
         }
         for weak in WeakSetting::find(|key| values.text(key)) {

@@ -156,10 +156,9 @@ impl SlaveLink {
         socket: &mut Socket,
     ) -> anyhow::Result<()> {
         let secret = self.shared.config.slaves.own.as_ref();
-        let secret =
-            secret.context("it asks for the shared secret: set controllerAccessKey and controllerSecretKey")?;
+        let secret = secret.context("it asks for the shared secret: set secretFile or controllerSecretKey")?;
         let slaves_secret = self.ask_signature(secret, handshake, socket).await?;
-        let signature = self.to_sign(SignaturePurpose::Master, handshake, challenge).sign(slaves_secret);
+        let signature = self.to_sign(SignaturePurpose::Master, handshake, challenge).sign(&slaves_secret);
         Ok(send_packet(&mut socket.stream, &encode_signature(&signature), &[]).await?)
     }
 
@@ -174,18 +173,18 @@ impl SlaveLink {
     }
 
     /// Returns the secret with which the slave has signed.
-    async fn ask_signature<'a>(
+    async fn ask_signature(
         &self,
-        secret: &'a Secret,
+        secret: &Secret,
         handshake: SlaveHandshake,
         socket: &mut Socket,
-    ) -> anyhow::Result<&'a str> {
+    ) -> anyhow::Result<String> {
         let asked = self.to_sign(SignaturePurpose::Replication, handshake, rand::random());
         send_packet(&mut socket.stream, &encode_challenge(&asked.challenge), &[]).await?;
         let signature = socket.packet(decode_signature).await??;
-        let keys = "controllerSecretKey, or innerClientAuthenticationCredentials";
+        let keys = "secretFile, controllerSecretKey, or innerClientAuthenticationCredentials";
         let refusal = || format!("replica {} does not know the secret: give it the same {keys}", handshake.slave);
-        secret.accepted().find(|it| asked.verify(it, &signature)).with_context(refusal)
+        secret.keys().accepted().find(|it| asked.verify(it, &signature)).map(str::to_owned).with_context(refusal)
     }
 }
 
