@@ -141,6 +141,9 @@ struct SlaveProgress {
     highest_ack: Option<Offset>,
     /// When the slave last had everything, or acknowledged more than ever before. A reconnect alone is no progress.
     progress_at: Millis,
+    /// When the slave last had all that the master's own copy had. Its lag counts from then at the earliest, because
+    /// the master holds back what it appends during a flush, however long that takes.
+    level_at: Millis,
     suspicion: Suspicion,
 }
 
@@ -327,6 +330,9 @@ impl Master {
         // A slave that had everything until now is behind from this moment on, not since its last acknowledgement.
         for slave in self.slaves.values_mut().filter(|slave| slave.highest_ack >= Some(self.own_end)) {
             slave.progress_at = now;
+            if slave.ack() >= Some(self.own_end) {
+                slave.level_at = now;
+            }
         }
         self.own_end = self.own_end.max(end);
     }
@@ -670,6 +676,7 @@ impl SlaveProgress {
             kind: SlaveKind::Java,
             highest_ack: None,
             progress_at: now,
+            level_at: 0,
             suspicion: Suspicion::default(),
         }
     }
@@ -720,7 +727,9 @@ impl SlaveProgress {
     /// How many milliseconds, at least, the slave has lacked bytes of the log.
     fn lag(&self, now: Millis) -> Millis {
         match self.connection {
-            Connection::Copying(_, Copied { ack, target, .. }) if ack < target.end => now.saturating_sub(target.set_at),
+            Connection::Copying(_, Copied { ack, target, .. }) if ack < target.end => {
+                now.saturating_sub(target.set_at.max(self.level_at))
+            }
             _ => 0,
         }
     }

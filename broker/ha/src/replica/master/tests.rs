@@ -29,6 +29,8 @@ enum Step {
         suspects: bool,
     },
     Append(i64),
+    /// The log grows to here, and the master's disk does not have that yet.
+    Unflushed(i64),
     Up {
         link: u64,
         slave: BrokerId,
@@ -116,8 +118,12 @@ impl goldenscript::Runner for Stage {
                 self.input(Input::Tick)?
             }
             Step::Append(end) => {
-                self.end = *end;
+                self.end = self.end.max(*end);
                 self.input(Input::Appended(*end))?
+            }
+            Step::Unflushed(end) => {
+                self.end = *end;
+                Vec::new()
             }
             Step::Up { link, slave, kind } => {
                 let kind = match kind.as_deref() {
