@@ -362,7 +362,8 @@ pub struct Config {
     pub max_transfer_count_on_message_in_memory: usize,
     /// One pull returns at most this much. Unit: bytes.
     pub max_transfer_bytes_on_message_in_memory: usize,
-    /// Consumers may choose messages by an SQL92 expression, such as `price > 5`. Set it alike on all replicas.
+    /// Consumers that pull may choose messages by an SQL92 expression, such as `price > 5`. Pops and gRPC always may.
+    /// Set it alike on all replicas.
     pub enable_property_filter: bool,
     /// A consumer that subscribes to its group's retry topic with an SQL92 expression gets what matches the group's
     /// expressions for the original topics. Push consumers get all their retries either way.
