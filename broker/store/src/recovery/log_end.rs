@@ -1,15 +1,16 @@
 //! Finds the log's end when a process starts: after the last whole record (S12). Everything behind it is cut.
 
 use crate::disk::At;
+use crate::disk::blank::is_blank;
 use crate::log::REPAIR_FILE;
 use crate::log::disk_reader::DiskReader;
 use crate::log::mapped_file::{MappedFile, file_name};
-use crate::log::scan::{Step, Verify, may_lack_queue_offset};
+use crate::log::scan::{SECTOR, Step, Verify, may_lack_queue_offset};
 use crate::queues::offsets::{QueueOffsets, has_queue_offset};
 use crate::recovery::host_boot;
 use crate::{Recovery, Store, StoreError};
-use proto::message::Record;
 use proto::message::checksum::Checksum;
+use proto::message::{BLANK_SIZE, Record};
 use proto::{Epoch, Offset};
 use tracing::warn;
 
@@ -154,7 +155,9 @@ impl Store {
             let is_short = self.data_end_behind(end.at + LONGEST_APPEND)?.is_none();
             let data_end = if is_short { data_end.min(end.at + LONGEST_APPEND) } else { data_end };
             let is_near_end = is_short && end.at >= self.checkpoint.saved().flushed();
-            let is_last_append = known.unclean && !known.host_restarted && is_near_end;
+            // A power failure may keep the later sectors of a flush, too. A synchronous one had acknowledged nothing.
+            let is_last_flush = || !known.lost_unflushed && self.lacks_sector(end.at);
+            let is_last_append = known.unclean && is_near_end && (!known.host_restarted || is_last_flush());
             // A bad page may have several records.
             let far = || self.end_of_damage(&*self.log.find(end.at)?, end.at, Offset::MAX, end.not_before);
             if let Some(next) = near.or_else(far) {
@@ -195,6 +198,22 @@ impl Store {
             self.log.cut(end.at)?;
         }
         Ok(cut)
+    }
+
+    /// Whether the record at `at` lacks a sector, or its own part of its first one. Other damage is not what an
+    /// unfinished write leaves, so the record may have been on disk.
+    fn lacks_sector(&self, at: Offset) -> bool {
+        let Some(file) = self.log.find(at) else { return false };
+        let (mut reader, begin) = (DiskReader::default(), file.position(at));
+        // A changed size must not reach into the zeroes behind the log.
+        let sizes = [reader.record_size(&file, at), reader.size_by_lengths(&file, at, file.end())];
+        let end = file.size().min(begin + sizes.into_iter().flatten().min().unwrap_or(BLANK_SIZE));
+        let later_sectors = ((begin + 1).next_multiple_of(SECTOR)..end).step_by(SECTOR);
+        std::iter::once(begin).chain(later_sectors).any(|from| {
+            // The first bytes of an intact size are zeroes, too.
+            let to = (from + size_of::<i32>()).next_multiple_of(SECTOR).min(file.size());
+            reader.can_read(&file, file.start + from as Offset, to - from) && is_blank(file.bytes(from..to))
+        })
     }
 
     /// An offset behind which the files have only zeroes. `None` if they have nothing else from `at` on.

@@ -232,6 +232,38 @@ fn records_behind_a_zeroed_stretch_are_kept_and_count_as_a_possible_loss() {
     }
 }
 
+/// S7: all hosts may lose power in the same flush. If each then left the SyncStateSet, the set would need the last one.
+#[test]
+fn a_flush_that_a_power_failure_has_torn_is_no_loss_and_other_damage_is() {
+    use log::scan::SECTOR;
+    let reports_loss = |damage: fn(&Path, i64)| {
+        let dir = tempfile::tempdir().unwrap();
+        let config = || StoreConfig { flush: FlushDiskType::SyncFlush, ..replicated(dir.path()) };
+        let store = master_by_hand(config(), Arc::new(NoObserver));
+        let append = || store.append(&[message("T", 0, "x".repeat(2 * SECTOR))]).unwrap().end;
+        let flushed = append();
+        store.set_confirm_offset(flushed);
+        [BackgroundTask::Flush, BackgroundTask::Dispatch].iter().for_each(|it| store.run_task(*it));
+        store.save_checkpoint().unwrap();
+        let _unflushed = [append(), append()];
+        drop(store);
+        fs::write(dir.path().join("hostBootId"), "another boot").unwrap();
+        damage(dir.path(), flushed);
+        let (store, recovery) = Store::open(config()).unwrap();
+        assert!(recovery.host_restarted);
+        assert_eq!((recovery.max_offset, store.truncated_tails().len()), (flushed, 1));
+        recovery.lost_acknowledged()
+    };
+    fn rest_of_sector(at: i64) -> usize {
+        SECTOR - at as usize % SECTOR
+    }
+    assert!(!reports_loss(|root, at| overwrite(root, at, &vec![0; rest_of_sector(at)])), "its first sector");
+    assert!(!reports_loss(|root, at| overwrite(root, at + rest_of_sector(at) as i64, &[0; SECTOR])), "a later one");
+    assert!(reports_loss(|root, at| overwrite(root, at + 200, b"?")), "a changed byte");
+    assert!(reports_loss(|root, at| overwrite(root, at, &[0x40])), "a changed size");
+    assert!(reports_loss(|root, at| overwrite(root, at + 200, &[0; 100])), "zeroes that are no sector");
+}
+
 #[test]
 fn a_log_damaged_at_its_start_stops_the_broker() {
     let dir = tempfile::tempdir().unwrap();
