@@ -14,6 +14,7 @@ use crate::links::{ClientLinks, Peers};
 use crate::mastership::Mastership;
 use crate::produce::deduplication::answered::AnsweredRepeats;
 use crate::quotas::Quotas;
+use crate::quotas::copy_budget::LogLoad;
 use crate::waiting::pop::pops::HeldPops;
 use crate::waiting::state::Waiting;
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -257,10 +258,17 @@ impl Broker {
         self.store.intact_record_at(position)
     }
 
+    pub(crate) fn log_load(&self) -> LogLoad {
+        // A slave that acts for its master copies to another set, which may be busy.
+        let sent_at = if self.is_master() { self.quotas.sent_at.load(Ordering::Relaxed) } else { monotonic_ms() };
+        LogLoad { sent_at, unconfirmed: (self.store.max_offset() - self.store.confirm_offset()).max(0) as usize }
+    }
+
     /// The record at `offset`, for a request that copies it. Refuses the request if such copies take too much at
     /// present.
     pub(crate) fn record_to_copy(&self, offset: Offset) -> Result<Option<LogSlice>, OperationError> {
-        if !self.quotas.copies.lock().has_room(monotonic_ms()) {
+        let load = self.log_load();
+        if !self.quotas.copies.lock().has_room(monotonic_ms(), load) {
             let why = "too many bytes of stored messages are copied at present; ask again, or send the message itself";
             NOT_COPIED.log(|suppressed| tracing::warn!(offset, suppressed, "refused to copy a message: {why}"));
             return Err(OperationError::Busy(why.into()));

@@ -11,6 +11,7 @@ use creations::Creations;
 use node::fair_semaphore::FairSemaphore;
 use parking_lot::Mutex;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicU64;
 
 /// Long answers of each kind that are computed at a time. Sends have the rest of the machine.
 const LONG_WORK: usize = 2;
@@ -46,6 +47,8 @@ pub struct Quotas {
     pub(crate) creations: Mutex<Creations>,
     /// Limits the copies of stored messages that small requests cause.
     pub(crate) copies: Mutex<CopyBudget>,
+    /// When a producer's send was last appended, on the monotonic clock. Copies leave room for producers.
+    pub(crate) sent_at: AtomicU64,
     pub(crate) light_queues: Mutex<ComingQueues>,
     /// Limits how many long answers of each kind are computed at a time.
     pub long_work: [FairSemaphore; 8],
@@ -54,7 +57,8 @@ pub struct Quotas {
 impl Default for Quotas {
     fn default() -> Quotas {
         let long_work = std::array::from_fn(|_| FairSemaphore::new(LONG_WORK));
-        Quotas { creations: Mutex::default(), copies: Mutex::default(), light_queues: Mutex::default(), long_work }
+        let (creations, copies, sent_at, light_queues) = Default::default();
+        Quotas { creations, copies, sent_at, light_queues, long_work }
     }
 }
 

@@ -7,10 +7,12 @@ use crate::broker::Broker;
 use crate::error::OperationError;
 use crate::produce::deduplication::{Evidence, first_copies};
 use crate::waiting::timers;
+use node::clock::monotonic_ms;
 use proto::forward::LogPosition;
 use proto::message::{Message, Record, offset_message_id};
 use proto::topic::{RETRY_PREFIX, TRANS_HALF_TOPIC};
 use proto::{Epoch, Offset, properties};
+use std::sync::atomic::Ordering;
 use store::{Appended, LogSlice, PutError};
 
 /// What a producer is told about its messages.
@@ -117,6 +119,7 @@ fn store_together(
         sends[0].encoded.count = new.len();
     }
     let appended = broker.store.append_unannounced(new, only).map_err(failure)?;
+    broker.quotas.sent_at.store(monotonic_ms(), Ordering::Relaxed);
     if let Some((recent, fingerprints)) = lookup {
         recent.add(&fingerprints[known..], &appended);
     }

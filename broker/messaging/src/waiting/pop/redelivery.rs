@@ -6,18 +6,17 @@ use super::message::retried;
 use super::pops::Pops;
 use super::retry_topics;
 use super::table::{Due, DueMessage, GroupQueue};
-use crate::append::{Appends, InternalAppend, InternalAppendError};
+use crate::append::{Appends, InternalAppendError};
 use crate::broker::Broker;
 use crate::error::ChangeError;
 use crate::quotas::copy_budget;
 use crate::waiting::escape::append_or_send;
 use crate::waiting::runner::RETRY;
-use crate::waiting::state::Waiting;
 use catalog::{Change, Settings, topics};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use proto::body::SkipReason;
-use proto::message::Record;
+use proto::message::{Message, Record};
 use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +24,10 @@ use std::time::Duration;
 
 /// Messages that one round copies.
 const BATCH: usize = 256;
+/// Bytes after which a round ends. A planned change waits for it.
+const BATCH_BYTES: usize = copy_budget::PER_PERIOD;
+/// Copies gather up to so many bytes for one append. The first append starts a flush, and later ones need another.
+const APPEND_BYTES: usize = 256 << 10;
 /// Pause while a group does not exist. An operator may create it again.
 const GROUP_RETRY: Duration = Duration::from_secs(60);
 
@@ -50,8 +53,8 @@ impl CopyError {
 
 /// Does what is due. Returns the pause until the next message is due.
 pub(super) async fn round(broker: &Arc<Broker>, pops: &Pops) -> Duration {
-    if !may_copy(&broker.waiting) {
-        return Duration::from_millis(copy_budget::PERIOD);
+    if !may_copy(broker) {
+        return Duration::from_millis(broker.waiting.redeliveries.lock().renewed_in(monotonic_ms()));
     }
     let Due { messages, free } = pops.with_table(|it| it.due(wall_ms(), BATCH));
     for queue in free {
@@ -65,8 +68,9 @@ pub(super) async fn round(broker: &Arc<Broker>, pops: &Pops) -> Duration {
 }
 
 /// A pop of a few bytes may cause a copy of megabytes.
-fn may_copy(waiting: &Waiting) -> bool {
-    waiting.redeliveries.lock().has_room(monotonic_ms())
+fn may_copy(broker: &Broker) -> bool {
+    let load = broker.log_load();
+    broker.waiting.redeliveries.lock().has_room(monotonic_ms(), load)
 }
 
 /// The name and the queue of a retry topic. `None` if the message's topic is gone.
@@ -79,6 +83,42 @@ struct Round {
     /// With the pauses before the next attempts.
     failed: Vec<(DueMessage, Duration)>,
     copies: Appends,
+}
+
+impl Round {
+    /// Appends the copies of these messages, at once if it can.
+    fn append(&mut self, broker: &Broker, gathered: Vec<(DueMessage, Message)>) {
+        let (originals, copies): (Vec<_>, Vec<_>) = gathered.into_iter().unzip();
+        if copies.len() > 1
+            && !broker.is_acting_master()
+            && let Ok(put) = broker.put_together(&copies)
+        {
+            self.copies.add(put);
+            return self.done.extend(originals);
+        }
+        // One of them may be illegal, or a file of the log too small for all.
+        for (due, copy) in originals.into_iter().zip(copies) {
+            match append_or_send(broker, copy, Some(&due.queue.group)) {
+                Ok(put) => put.into_iter().for_each(|it| self.copies.add(it)),
+                Err(InternalAppendError::Illegal(why)) => {
+                    let (topic, queue, offset) = (&due.queue.topic, due.queue.queue_id, due.offset);
+                    tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again");
+                    broker.skip(&due.queue, offset..offset + 1, SkipReason::Lost);
+                }
+                Err(not_now) => {
+                    self.fail(due, &not_now.into());
+                    continue;
+                }
+            }
+            self.done.push(due);
+        }
+    }
+
+    fn fail(&mut self, due: DueMessage, error: &CopyError) {
+        let (group, topic) = (&due.queue.group, &due.queue.topic);
+        ERRORS.log(|_| tracing::warn!(%group, %topic, %error, "popped messages cannot be delivered again yet"));
+        self.failed.push((due, error.pause()));
+    }
 }
 
 async fn copy_all(broker: &Arc<Broker>, pops: &Pops, messages: Vec<DueMessage>) {
@@ -103,24 +143,27 @@ async fn copy_all(broker: &Arc<Broker>, pops: &Pops, messages: Vec<DueMessage>) 
 }
 
 fn append_all(broker: &Broker, prepared: Vec<(DueMessage, Result<RetryQueue, CopyError>)>) -> Round {
-    let mut round = Round::default();
+    let (mut round, mut gathered) = (Round::default(), Vec::new());
+    let (mut bytes, mut appended_bytes) = (0, 0);
     for (due, retry) in prepared {
-        if !may_copy(&broker.waiting) {
+        if bytes >= BATCH_BYTES || !may_copy(broker) {
             round.failed.push((due, Duration::ZERO));
             continue;
         }
         match retry.and_then(|retry| copy(broker, &due, retry)) {
-            Ok(put) => {
-                round.done.push(due);
-                put.into_iter().for_each(|it| round.copies.add(it));
+            Ok(Some(copy)) => {
+                bytes += copy.encoded_size();
+                gathered.push((due, copy));
             }
-            Err(error) => {
-                let (group, topic) = (&due.queue.group, &due.queue.topic);
-                ERRORS.log(|_| tracing::warn!(%group, %topic, %error, "popped messages cannot be delivered again yet"));
-                round.failed.push((due, error.pause()));
-            }
+            Ok(None) => round.done.push(due),
+            Err(error) => round.fail(due, &error),
+        }
+        if bytes - appended_bytes >= APPEND_BYTES {
+            round.append(broker, std::mem::take(&mut gathered));
+            appended_bytes = bytes;
         }
     }
+    round.append(broker, gathered);
     round
 }
 
@@ -177,8 +220,8 @@ async fn ensure_topic(
     Ok(Some((retry, queue_id)))
 }
 
-/// Appends the copy of a message. `None` if there is nothing to deliver any more.
-fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<InternalAppend>, CopyError> {
+/// Makes the copy of a message. `None` if there is nothing to deliver any more.
+fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<Message>, CopyError> {
     let Some((retry, queue_id)) = retry else { return Ok(None) };
     let (topic, queue) = (&due.queue.topic, due.queue.queue_id);
     let not_now = |error: store::StoreError| InternalAppendError::NotNow(error.to_string());
@@ -197,20 +240,10 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<I
     let record = broker.store.waiting_record((topic, queue, due.offset), entry).map_err(not_now)?;
     broker.waiting.redeliveries.lock().spend(record.as_deref().map_or(0, <[u8]>::len));
     let record = record.as_deref().and_then(|it| Record::decode(it).ok());
-    let Some(message) = record.map(|it| retried(&it, due, retry, queue_id, broker.store_host)) else {
+    if record.is_none() {
         broker.skip(&due.queue, offsets, SkipReason::Lost);
-        return Ok(None);
-    };
-    match append_or_send(broker, message, Some(&due.queue.group)) {
-        Ok(put) => Ok(put),
-        Err(InternalAppendError::Illegal(why)) => {
-            let offset = due.offset;
-            tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again");
-            broker.skip(&due.queue, offsets, SkipReason::Lost);
-            Ok(None)
-        }
-        Err(not_now) => Err(not_now.into()),
     }
+    Ok(record.map(|it| retried(&it, due, retry, queue_id, broker.store_host)))
 }
 
 #[cfg(test)]
