@@ -200,12 +200,12 @@ impl Site {
     fn nothing_was_in_the_clear(&self) {
         let secrets = written(&self.path(0, "etc/baton/secret"), 0).replace("former ", "");
         let words = ["first message", "hello from", load::BODY, "change-me", "broker-a", "orders"];
-        for host in 0..3 {
+        for (host, name) in HOSTS[..3].iter().enumerate() {
             let capture = std::fs::read(self.path(host, "capture")).expect("a capture");
             let capture = String::from_utf8_lossy(&capture);
             assert!(capture.contains("baton-replica"), "the capture has what TLS leaves open");
             for word in words.into_iter().chain(secrets.lines()) {
-                assert!(!capture.contains(word), "`{word}` has passed host {} in the clear", HOSTS[host]);
+                assert!(!capture.contains(word), "`{word}` has passed host {name} in the clear");
             }
         }
     }
