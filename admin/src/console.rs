@@ -6,8 +6,9 @@
 //!                             └────▶ topics, groups, messages, changes ──remoting──▶     (signed as the user)
 //! ```
 //!
-//! It is a client of the cluster like `mqadmin`, and signs nothing with its server's secret. It keeps no sessions: each call
-//! brings its password, and has its own connections. Calls run on a thread of their own, so no send waits for them.
+//! It is a client of the cluster like `mqadmin`, and signs nothing with its server's secret. It keeps no sessions: each
+//! call brings its password, and has its own connections. Calls run on a thread of their own, so no send waits for
+//! them.
 
 mod assets;
 mod call;

@@ -44,6 +44,8 @@ pub(crate) struct Context {
     /// With which requests to brokers are signed.
     pub credentials: Option<(String, String)>,
     pub tls: Option<ClientTls>,
+    /// For status pages, which only trusted hosts and those with the secret get.
+    pub as_peer: Option<ClientTls>,
     pub output: Output,
 }
 
@@ -177,13 +179,13 @@ async fn run(command: &Command, args: &[String], transport: Transport) -> anyhow
             return Err(error.into());
         }
     };
-    let (profile, variable) = (profile?, std::env::var("NAMESRV_ADDR").ok());
-    let namesrv = profile.nameservers(given.get("n").or(variable.as_deref()));
+    let profile = profile?;
+    let namesrv = profile.nameservers(given.get("n"));
     let options = AdminOptions { namesrv, ..transport.admin_options(&profile)? };
     let is_signed = options.broker_credentials.is_some();
     let (credentials, tls) = (options.broker_credentials.clone(), options.tls.clone());
     let admin = Admin::new(options);
-    let context = Context { admin, credentials, tls, output: output(command, &given)? };
+    let context = Context { admin, credentials, tls, as_peer: profile.as_peer()?, output: output(command, &given)? };
     let ran = repeat(command, &context, &given).await;
     ran.map_err(|error| if is_signed { error } else { with_cure(error) })
 }

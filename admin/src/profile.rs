@@ -70,9 +70,21 @@ impl Profile {
         Ok(profile)
     }
 
-    /// `given` on the command line or in the environment, or else the profile's.
+    /// Those `given` on the command line, or else those of the environment, or else the profile's.
     pub fn nameservers(&self, given: Option<&str>) -> Vec<String> {
-        client::nameservers(given.filter(|it| !it.is_empty()).or(self.namesrv_addr.as_deref()).unwrap_or_default())
+        let variable = std::env::var("NAMESRV_ADDR").ok().filter(|it| !it.is_empty());
+        client::nameservers(given.or(variable.as_deref()).or(self.namesrv_addr.as_deref()).unwrap_or_default())
+    }
+
+    /// Whether the [nameservers](Profile::nameservers) in use may be those of the profile's cluster.
+    pub fn has_nameservers(&self, given: Option<&str>) -> bool {
+        let own = client::nameservers(self.namesrv_addr.as_deref().unwrap_or_default());
+        own.is_empty() || self.nameservers(given).iter().all(|address| own.contains(address))
+    }
+
+    /// Proves the secret in the handshake, as servers do.
+    pub fn as_peer(&self) -> anyhow::Result<Option<ClientTls>> {
+        Ok(self.secret()?.map(SecretTls::new).transpose()?.map(ClientTls::from))
     }
 
     /// `accessKey` and `secretKey`: a user, or a secret that is a password.
@@ -98,8 +110,7 @@ impl Profile {
     /// if they prove who they are, or with `signs_for_brokers`.
     pub fn admin_options(&self, tls: Option<ClientTls>, signs_for_brokers: bool) -> anyhow::Result<AdminOptions> {
         let secret = self.secret()?;
-        let by_secret = secret.clone().map(SecretTls::new).transpose()?.map(ClientTls::from);
-        let tls = tls.map_or_else(|| self.trust(), |it| Ok(Some(it)))?.or(by_secret);
+        let tls = tls.map_or_else(|| self.trust(), |it| Ok(Some(it)))?.or(self.as_peer()?);
         let is_strict = secret.is_some() || self.controller_acl_strict == Some(true);
         let secret = secret.map(|it| it.credentials());
         let signs_for_brokers = signs_for_brokers || tls.as_ref().is_some_and(ClientTls::checks_servers);
@@ -150,6 +161,12 @@ mod tests {
         let is_signed = |tls| profile.admin_options(tls, false).unwrap().broker_credentials.is_some();
         assert!(!is_signed(None) && !is_signed(ClientTls::insecure().unwrap()));
         assert!(is_signed(ClientTls::from_file(None).unwrap()));
+    }
+
+    #[test]
+    fn other_nameservers_are_another_cluster() {
+        let profile = parse("namesrvAddr: 'a:1;b:1'\n").unwrap().0;
+        assert_eq!(["b:1", "staging:1"].map(|it| profile.has_nameservers(Some(it))), [true, false]);
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub fn config(broker: &broker::Config, remoting: RemotingConfig) -> proxy::Confi
         access.controller_acl_enable.get_or_insert(false);
     }
     proxy::Config {
-        authentication_enabled: broker.has_access_control(),
+        serves_users: broker.has_access_control(),
         namesrv_addr: broker.nameservers().join(";"),
         forward_hold_millis: broker.forward_hold_millis,
         bind_address: broker.bind_address.clone(),

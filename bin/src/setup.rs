@@ -67,8 +67,13 @@ pub fn join(JoinArgs { token, place }: JoinArgs) -> anyhow::Result<()> {
     let folder = Folder::new(place.dir.as_deref())?;
     let token = match folder.token()? {
         None => given,
-        // The secret may have changed since the given token was printed.
-        Some(own) if own.cluster == given.cluster && own.is_for_servers() == given.is_for_servers() => own,
+        // The credentials may have changed since the given token was printed.
+        Some(own)
+            if own.cluster.certificate == given.cluster.certificate
+                && own.is_for_servers() == given.is_for_servers() =>
+        {
+            own
+        }
         Some(other) => return Err(folder.taken(&other.cluster)),
     };
     set_up(&folder, &token, place.host)
@@ -94,8 +99,11 @@ fn set_up(folder: &Folder, token: &Token, host: Option<Host>) -> anyhow::Result<
             (files::of_proxy(&folder.paths, &token.cluster, &authority, host.as_ref()), &["mqproxy"][..])
         }
     };
-    folder.write(token, &files)?;
-    print_line(&folder.start(units)?)
+    let written = folder.write(token, &files)?;
+    for name in &written.kept {
+        eprintln!("baton: note: {name} has other settings, and stays as it is; remove it to have it written anew");
+    }
+    print_line(&folder.start(units, &written)?)
 }
 
 fn own_index(cluster: &Cluster, given: Option<Host>) -> anyhow::Result<usize> {

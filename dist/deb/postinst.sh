@@ -13,7 +13,7 @@ if [ "$1" = configure ]; then
         chown -h baton: /etc/baton
     elif ! grep -Eqs '^ *(trustedNetworks|secretFile) *[=:]' /etc/baton/*.conf; then
         echo "baton: the servers serve other hosts only if their files in /etc/baton say so. Before you restart one," >&2
-        echo "baton: add trustedNetworks=NETWORKS to its file: 0.0.0.0/0 is everybody, and an empty value nobody." >&2
+        echo "baton: add trustedNetworks=NETWORKS to its file: 0.0.0.0/0 is everybody, and 127.0.0.1 nobody." >&2
     fi
     if [ -d /run/systemd/system ]; then
         systemctl --system daemon-reload || true

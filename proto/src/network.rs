@@ -15,8 +15,8 @@ pub const REGISTERED_ADDRESSES: &str = "batonRegisteredAddresses";
 /// Field of any request: the IP address of the browser for which a console asks. Anybody can claim one, so it only
 /// takes rights away: access control has to admit both this address and the connection's.
 pub const ON_BEHALF_OF: &str = "batonOnBehalfOf";
-/// Field of a question that a proxy passes on to a nameserver, for a client that it does not trust. It only takes rights
-/// away: the nameserver then wants a user, even if it trusts the proxy's host.
+/// Field of a question that a proxy passes on to a nameserver, for a client that it does not trust. It only takes
+/// rights away: the nameserver then wants a user, even if it trusts the proxy's host.
 pub const FOR_STRANGER: &str = "batonForStranger";
 
 /// As the host of an address: the one at which the client has reached the nameserver.

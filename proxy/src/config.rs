@@ -35,6 +35,9 @@ pub struct Config {
     pub grpc_server_port: u16,
     /// Clients get only brokers that check users. The proxy then also serves hosts outside `trustedNetworks`.
     pub authentication_enabled: bool,
+    /// The proxy is part of a broker that checks users; not a key. Only strangers are then kept from other brokers.
+    #[serde(skip)]
+    pub serves_users: bool,
     /// Load balancers whose PROXY headers name the real client, as addresses or networks separated by `;`. Default:
     /// none.
     pub trusted_proxies: String,
@@ -74,6 +77,7 @@ impl Default for Config {
             bind_address: "0.0.0.0".to_owned(),
             grpc_server_port: GRPC_PORT,
             authentication_enabled: false,
+            serves_users: false,
             trusted_proxies: String::new(),
             remoting: RemotingConfig::default(),
             access: node::access::Settings::default(),
@@ -108,6 +112,11 @@ impl Config {
         problems.extend(self.user().err());
         problems.extend(self.access.problems());
         problems
+    }
+
+    /// Whether strangers get as far as the brokers, which check their users.
+    pub(crate) fn admits_strangers(&self) -> bool {
+        self.authentication_enabled || self.serves_users
     }
 
     pub(crate) fn user(&self) -> Result<Option<(String, String)>, String> {

@@ -31,6 +31,7 @@ use forwarding::masters::Masters;
 use listeners::Listeners;
 use nameservers::Nameservers;
 use node::grpc::Service;
+use node::listener::Standing;
 use node::log_limiter::LogLimiter;
 use node::properties::list;
 use node::remoting::{Client, ClientOptions, Signing};
@@ -65,9 +66,9 @@ struct Proxy {
 
 impl Proxy {
     /// The proxy checks no user itself. So a site that asks for users must not get a broker that lets everybody in.
-    fn check_broker(&self, address: &str, checks_users: bool) -> Result<(), String> {
+    fn check_broker(&self, address: &str, checks_users: bool, client: Standing) -> Result<(), String> {
         static OPEN_BROKERS: LogLimiter = LogLimiter::new();
-        if checks_users || !self.config.authentication_enabled {
+        if checks_users || (!self.config.authentication_enabled && client == Standing::Trusted) {
             return Ok(());
         }
         let advice = "set `authenticationEnabled=true` in its file, and upgrade it if it has that";

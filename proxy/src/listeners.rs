@@ -46,7 +46,7 @@ impl Listeners {
         let user = config.user().map_err(anyhow::Error::msg)?;
         let user = user.map(|(name, password)| config.access.fixed_secret(&name, &password));
         let login = user.map(|user| Arc::new(move |name: &str, password: &str| user.is_login(name, password)) as Login);
-        let gate = Gate { networks, login, checks_calls: config.authentication_enabled, ..Gate::default() };
+        let gate = Gate { networks, login, checks_calls: config.admits_strangers(), ..Gate::default() };
         let limits = Limits { trusted_proxies, gate, descriptors: 2, ..Limits::default() };
         Ok(Listeners {
             new_handler,

@@ -91,7 +91,7 @@ fn reads_messages(code: i32) -> bool {
 impl Handler for Port {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         // Brokers and nameservers see the proxy's address, which they may trust.
-        if connection.is_stranger() && !self.proxy.config.authentication_enabled {
+        if connection.is_stranger() && !self.proxy.config.admits_strangers() {
             return Reply::Now(node::listener::refuse_stranger(connection.source.ip()));
         }
         let marked = |it: Frame| if connection.is_stranger() { it.with_ext(FOR_STRANGER, true) } else { it };

@@ -315,11 +315,11 @@ fn each_server_logs_where_its_files_are() {
 }
 
 #[test]
-fn a_single_broker_says_its_address_and_what_is_open_and_counts_from_0() {
+fn a_single_broker_says_its_address_and_who_gets_in_and_counts_from_0() {
     let folder = folder();
     let mut broker = broker(folder.path(), &["bindAddress=0.0.0.0"]);
     broker.start();
-    broker.process().wait_for_output("anybody who reaches 0.0.0.0", TIMEOUT);
+    broker.process().wait_for_output("other hosts need a user, the secret, or a place in `trustedNetworks`", TIMEOUT);
     let told = format!("address=\"{}\" why=\"`brokerIP1`\"", broker.address);
     assert_names(&broker.output(), &["are told this address", &told]);
     let (_, metrics) = http::get(&broker.address, "/metrics").expect("an answer");

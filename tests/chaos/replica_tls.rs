@@ -36,13 +36,14 @@ fn cards_on_the_wire(cluster: &Cluster, capture: &Capture) -> usize {
 
 fn restart_with(cluster: &mut Cluster, broker: usize, mode: &str) {
     assert!(cluster.brokers[broker].stop().success());
-    cluster.brokers[broker].set_keys(&[&format!("haTlsMode={mode}")]);
+    cluster.brokers[broker].set_keys(&[&format!("haTlsMode={mode}"), "tls.server.mode=permissive"]);
     cluster.brokers[broker].start();
 }
 
 #[test]
 fn a_running_set_turns_tls_on_and_then_the_wire_shows_no_body() {
-    let mut cluster = Cluster::prepare(&two_replicas());
+    let without_tls = two_replicas().broker_key("haTlsMode=disabled").broker_key("tls.server.mode=disabled");
+    let mut cluster = Cluster::prepare(&without_tls);
     let capture = Capture::default();
     cluster.brokers.iter_mut().for_each(|broker| put_behind_relays(broker, &capture));
     cluster.launch_all();
@@ -51,7 +52,7 @@ fn a_running_set_turns_tls_on_and_then_the_wire_shows_no_body() {
     cluster.create_topic("cards", 1);
     assert_eq!(cards_on_the_wire(&cluster, &capture), 2, "forwarded and replicated");
     let load = Load::start(cluster.nameserver(), "orders", 1);
-    for (mode, visible) in [("permissive", 1), ("enforcing", 0)] {
+    for (mode, visible) in [("permissive", 0), ("enforcing", 0)] {
         for broker in 0..2 {
             restart_with(&mut cluster, broker, mode);
             cluster.wait_whole();

@@ -96,7 +96,7 @@ fn the_secret_is_introduced_while_the_cluster_works() {
     let mut cluster = Cluster::start(ClusterSpec::default());
     cluster.create_topic("orders", 2);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 2);
-    for lines in [&SECRET[..], &[ON]] {
+    for lines in [&[SECRET[0], SECRET[1], "controllerAclEnable=false"][..], &[ON]] {
         for i in 0..cluster.controllers.len() {
             restart_with(&mut cluster.controllers[i], lines);
             let address = &cluster.controllers[i].address;

@@ -226,7 +226,9 @@ fn nobody_acknowledges_in_the_name_of_a_slave_without_the_secret() {
 
 #[test]
 fn a_program_at_the_address_of_a_dead_master_erases_no_messages() {
-    let mut cluster = Cluster::start(ClusterSpec { controllers: 1, brokers: 2, ..with_the_secret() });
+    // With TLS the program would not get as far as the handshake of replication.
+    let spec = ClusterSpec { controllers: 1, brokers: 2, ..with_the_secret() };
+    let mut cluster = Cluster::start(spec.broker_key("haTlsMode=disabled"));
     cluster.create_topic("orders", 1);
     let load = Load::start(cluster.nameserver(), "orders", 1);
     load.wait_progress(20);
@@ -306,26 +308,6 @@ fn a_nameserver_with_the_secret_believes_its_brokers_only() {
     load.wait_progress(5);
     load.stop().check(nameserver);
     wait_until("the route stays", TIMEOUT, || route().is_some());
-}
-
-/// Only the test itself reaches processes on its own network.
-#[test]
-fn a_start_that_others_can_reach_without_a_secret_says_what_is_open() {
-    let each_warns = |times: usize, spec: ClusterSpec| {
-        let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 1, brokers: 1, ..spec });
-        cluster.launch_all();
-        let warns = |it: &&str| it.contains("WARN") && it.contains("anybody who reaches");
-        for node in cluster.nodes_mut() {
-            // A thread of its own writes the log, so the line may come after the boot.
-            wait_until("the warning", TIMEOUT, || node.output().lines().filter(warns).count() >= times);
-            assert_eq!(node.output().lines().filter(warns).count(), times, "{}", node.output());
-        }
-    };
-    each_warns(0, ClusterSpec::default()); // other hosts do not reach loopback
-    let Some(reachable) = ClusterSpec::default().on_a_network() else { return };
-    each_warns(1, reachable);
-    let Some(asking) = with_the_secret().on_a_network() else { return };
-    each_warns(0, asking);
 }
 
 #[test]

@@ -138,7 +138,9 @@ fn a_client_is_told_the_address_by_which_it_came_or_the_one_that_was_announced()
 fn health_succeeds_only_if_the_check_passes() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(baton(), folder.path(), &["tls.test.mode.enable=true"]);
-    for scheme in ["http", "https"] {
+    let unknown = dev.command("baton", &format!("health https://{}/role/master", dev.grpc)).output().unwrap();
+    assert!(String::from_utf8_lossy(&unknown.stderr).contains("name its authority"), "{unknown:?}");
+    for scheme in ["http", "--insecure https"] {
         assert_eq!(dev.says(&format!("health {scheme}://{}/role/master", dev.grpc)), "master\n");
     }
     for (path, why) in [("/role/slave", "the check fails"), ("", "want a URL"), ("/\r\nx:y", "want a URL")] {

@@ -65,7 +65,10 @@ fn a_closed_cluster_is_measured_with_a_signature_and_tls() {
         mqbench.args(line.split(' ')).args(["--duration", "1s", "--json", "-n", cluster.nameserver()]);
         mqbench.env("ROCKETMQ_HOME", cluster.folder()).output().expect("mqbench starts")
     };
-    let closed = |line: &str| run(&format!("{line} --tls --sign-for-brokers"));
+    let any_certificate = cluster.folder().join("tls.conf");
+    std::fs::write(&any_certificate, "tls.test.mode.enable=true\n").unwrap();
+    let tls = format!("--tls-config {}", any_certificate.display());
+    let closed = |line: &str| run(&format!("{line} {tls} --sign-for-brokers"));
     wait_until("the broker takes sends", TIMEOUT, || closed("send --rate 20").status.success());
 
     for line in ["send --rate 20 --grpc", "consume", "consume --grpc"] {
@@ -77,7 +80,7 @@ fn a_closed_cluster_is_measured_with_a_signature_and_tls() {
         let ran = closed(&format!("end-to-end --rate 20 --warm-up 0 --send-timeout 20s --consumer {consumer}"));
         assert!(ran.status.success(), "{consumer}: {ran:?}");
     }
-    for lacking in ["--tls", "--tls --grpc", "--sign-for-brokers"] {
+    for lacking in [&*tls, &format!("{tls} --grpc"), "--sign-for-brokers", "--tls --sign-for-brokers"] {
         assert!(!run(&format!("send --rate 20 {lacking}")).status.success(), "{lacking} is enough");
     }
     std::fs::write(&tools, "accessKey: admin\nsecretKey: secret\ncontrollerAclStrict: true\n").unwrap();

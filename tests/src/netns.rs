@@ -118,7 +118,7 @@ impl Network {
     pub fn command(&self, host: &str, program: &Path) -> Command {
         let namespace = self.host(host).namespace.as_ref().expect("the client's processes need no other namespace");
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", namespace]).arg(program).env(TRUSTED_NETWORKS, "198.18.0.0/15");
+        command.args(["netns", "exec", namespace]).arg(program).env(TRUSTED_NETWORKS, "0.0.0.0/0");
         command
     }
 

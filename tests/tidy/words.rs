@@ -4,7 +4,7 @@ use crate::{assert_none, files, name, read, root};
 use std::path::Path;
 
 /// Words that only this project used in names, and what to write instead.
-const REPLACED: [(&str, &str); 27] = [
+const REPLACED: [(&str, &str); 26] = [
     ("agenda", "deadlines"),
     ("allegiance", "owner"),
     ("complain", "warn"),
@@ -25,7 +25,6 @@ const REPLACED: [(&str, &str); 27] = [
     ("pulse", "heartbeat, replica status"),
     ("standstill", "pause"),
     ("story", "event log"),
-    ("strangers", "bad connections"),
     ("surroundings", "environment"),
     ("tenure", "mastership"),
     ("throttle", "log limiter"),

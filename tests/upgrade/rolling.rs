@@ -9,6 +9,8 @@ use proto::release::{FormatVersion, LOWEST_VERSION};
 use std::sync::atomic::Ordering::Relaxed;
 
 const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];
+const STRICT: &str = "controllerAclStrict=true";
+const TRUSTING: &str = "trustedNetworks=0.0.0.0/0";
 
 #[test]
 #[ignore = "`make upgrade` runs this"]
@@ -22,6 +24,13 @@ fn a_rolling_upgrade_with_a_secret_fails_no_send() {
     upgrade_under_load(&SECRET, None);
 }
 
+/// With the one key that the changelog asks for, which the last release ignores.
+#[test]
+#[ignore = "`make upgrade` runs this"]
+fn a_rolling_upgrade_of_a_strict_cluster_on_several_hosts_fails_no_send() {
+    upgrade_under_load(&[&SECRET[..], &[STRICT, TRUSTING]].concat(), None);
+}
+
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_from_below_the_lowest_version_fails_no_send() {
@@ -31,6 +40,7 @@ fn a_rolling_upgrade_from_below_the_lowest_version_fails_no_send() {
 /// With `founders_format`, a broker that knows no newer format has founded the cluster.
 fn upgrade_under_load(keys: &[&str], founders_format: Option<FormatVersion>) {
     let (released, today) = (Programs::released(), Programs::today());
+    let (is_strict, has_hosts) = (keys.contains(&STRICT), keys.contains(&TRUSTING));
     let keys: Vec<_> = keys.iter().map(|it| (*it).to_owned()).collect();
     let spec = ClusterSpec {
         controller_keys: keys.clone(),
@@ -38,10 +48,11 @@ fn upgrade_under_load(keys: &[&str], founders_format: Option<FormatVersion>) {
         broker_keys: keys,
         ..ClusterSpec::default()
     };
+    let Some(spec) = (if has_hosts { spec.on_a_network() } else { Some(spec) }) else { return };
     let mut cluster = Cluster::prepare(&spec);
+    let tools = format!("accessKey: baton\nsecretKey: \"12345678\"\ncontrollerAclStrict: {is_strict}\n");
     std::fs::create_dir(cluster.folder().join("conf")).expect("a folder");
-    std::fs::write(cluster.folder().join("conf/tools.yml"), "accessKey: baton\nsecretKey: \"12345678\"\n")
-        .expect("written");
+    std::fs::write(cluster.folder().join("conf/tools.yml"), tools).expect("written");
     cluster.nodes_mut().for_each(|it| released.install(it));
     if let Some(format) = founders_format {
         cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(Node::start);

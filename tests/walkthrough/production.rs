@@ -26,6 +26,7 @@ const AS_IF_INSTALLED: &str = r#"cp -a /etc etc && mount --bind etc /etc && rm -
 grep -q ^baton: /etc/passwd || echo baton:x:64999:64999::/var/lib/baton:/bin/false >> /etc/passwd
 mkdir lib bin && mount --bind lib /var/lib && mount -t tmpfs run /run && mkdir -p /run/systemd/system
 echo '#!/bin/sh
+[ "$1" = enable ] || exit 0
 setpriv --pdeathsig clear sh -c "echo \$\$ > servers.pid; exec baton run --dir /etc/baton" >> servers.log 2>&1 &' \
     > bin/systemctl
 chmod +x bin/systemctl && PATH=$PWD/bin:$PATH"#;
@@ -109,6 +110,7 @@ impl Site {
         // It may find fault with this machine's limits, but not with the settings.
         let said = operator.types(&once(doctor));
         assert!(!said.contains("SECURITY.md") && !said.contains("not examined"), "{said}");
+        assert_eq!(operator.types("mqadmin listNameservers").matches(":9876").count(), 3);
         assert!(operator.types("baton status").contains("broker-a"));
         operator.types("mqbench send --duration 200ms --producers 1 --inflight 1");
         let stranger = once(&self.block(PRODUCTION, "6. Check the result", 1));
@@ -154,12 +156,12 @@ impl Site {
         with_old_password.goes_on();
         with_old_password.stop();
         self.follow(0, SECURITY, "A password", 1);
-        let as_shop = |password| format!("BATON_USER=shop BATON_PASSWORD={password} baton send -t orders again 2>&1");
+        let as_shop = |password| format!("BATON_USER=shop BATON_PASSWORD={password} baton send orders again 2>&1");
         self.hosts[3].until(&once(&as_shop("change-me")), |said| said.contains("check signature failed"));
         self.hosts[3].types(&as_shop("changed"));
 
         self.hosts[1].types("cp -r /etc/baton old");
-        assert!(self.follow(0, SECURITY, "The secret", 0).contains("The 9 servers have a new secret"));
+        assert!(self.follow(0, SECURITY, "The secret", 0).contains("These 9 servers have a new secret"));
         load.goes_on();
         let said = self.hosts[1].types(&once(&format!("BATON_PROFILE=old/profile.yml {IN_SYNC}")));
         assert!(said.contains("does not fit the secret"), "{said}");

@@ -141,8 +141,8 @@ mod tests {
 
             Options of Baton, before the command:
                --requests                          Print each request that is sent, with its code and server, on stderr
-               --sign-for-brokers                  Sign requests to brokers, too
-               --tls                               Connect with TLS
+               --sign-for-brokers                  Sign requests to brokers, even if they do not prove who they are
+               --tls                               Connect with TLS, and trust the system's authorities
                --tls-config <file>                 Connect with TLS and the tls.client keys in this file
 
             See 'mqadmin help <command>' for more information on a specific command.

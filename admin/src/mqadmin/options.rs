@@ -231,7 +231,9 @@ pub fn parse_with(options: &[Opt], args: &[String], profile: &Profile) -> Result
     for (option, default) in options.iter().filter_map(|it| Some((it.short, it.default()?))) {
         given.0.entry(option).or_insert_with(|| default.to_owned());
     }
-    for option in options {
+    // Other nameservers are another cluster's, which must not get this one's controllers.
+    let is_profiles_cluster = profile.has_nameservers(given.get("n"));
+    for option in options.iter().filter(|_| is_profiles_cluster) {
         given.0.extend(of_profile(option, options, &given, profile).map(|value| (option.short, value.to_owned())));
     }
     if !given.has("h") {
@@ -250,6 +252,8 @@ fn of_profile<'a>(option: &Opt, options: &[Opt], given: &Given, profile: &'a Pro
     let chooses_brokers = |other: &Opt| other.long == "brokerAddr" || other.need == Need::OneOf(Group::Target);
     match option.long {
         _ if given.has(option.short) => None,
+        // A forgotten `-b` must not give all brokers a setting that was meant for one.
+        "clusterName" if options.iter().any(|it| it.long == "updateAllBroker") => None,
         "controllerAddress" if option.need == Need::Required => profile.controller_addr.as_deref(),
         "clusterName" if options.iter().any(|it| chooses_brokers(it) && given.has(it.short)) => None,
         "clusterName" if option.need == Need::Required || options.iter().any(chooses_brokers) => {

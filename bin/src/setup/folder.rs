@@ -22,6 +22,15 @@ const PACKAGED: [&str; 3] = [
     include_str!("../../../dist/deb/proxy.conf"),
 ];
 
+const MOVE_DATA: &str = "Move it away; a host that joins copies everything from the others (LOST-DISK.md)";
+
+/// What became of a host's files.
+pub struct Written {
+    is_anything: bool,
+    /// Configurations that were there, and differ from the ones that would have been written.
+    pub kept: Vec<&'static str>,
+}
+
 pub struct Folder {
     pub paths: Paths,
     is_for_systemd: bool,
@@ -50,14 +59,27 @@ impl Folder {
         }
     }
 
-    /// The token with which this folder was set up, with the present secret.
+    /// The token with which this folder was set up. Its credentials are those of the present files.
     pub fn token(&self) -> anyhow::Result<Option<Token>> {
         let Some(text) = self.read(TOKEN)? else { return Ok(None) };
         let mut token: Token = text.parse().with_context(|| self.paths.files.join(TOKEN).display().to_string())?;
-        if let Some((keys, text)) = token.for_servers.as_mut().zip(self.read(files::SECRET)?) {
-            let present: Keys = text.parse().context("the file `secret`")?;
-            ensure!(present.other.is_none(), "the secret is being changed: finish that with `baton rotate-secret`");
-            keys.secret = present.current;
+        let Token { cluster, for_servers: Some(keys) } = &mut token else { return Ok(Some(token)) };
+        if let Some(text) = self.read(files::SECRET)? {
+            keys.secret = text.parse::<Keys>().context("the file `secret`")?.current;
+        }
+        if self.read(files::AUTHORITY)?.is_some() {
+            let Authority { certificate, key } = self.own_authority()?;
+            (cluster.certificate, keys.authority_key) = (certificate, key);
+        }
+        let broker = self.read(files::BROKER)?.unwrap_or_default();
+        let broker = node::properties::parse::<broker::Config>(files::BROKER, &broker)?.config;
+        // That fails if the secret's file is lost, which the old token then brings back.
+        for user in broker.init_users().unwrap_or_default() {
+            match (user.username.as_deref(), user.password) {
+                (Some("admin"), Some(password)) => keys.admin_password = password,
+                (Some("proxy"), Some(password)) => cluster.proxy_password = password,
+                _ => {}
+            }
         }
         Ok(Some(token))
     }
@@ -75,18 +97,22 @@ impl Folder {
         )
     }
 
-    pub fn write(&self, token: &Token, files: &[File]) -> anyhow::Result<()> {
+    pub fn write(&self, token: &Token, files: &[File]) -> anyhow::Result<Written> {
         let is_new = self.read(TOKEN)?.is_none();
-        let mut missing = Vec::new();
+        let (mut missing, mut kept) = (Vec::new(), Vec::new());
         for file in files {
-            let is_missing = self.read(file.name)?.is_none_or(|text| PACKAGED.contains(&&*text));
+            let present = self.read(file.name)?.filter(|text| !PACKAGED.contains(&&**text));
+            let is_missing = present.is_none();
+            let differs = file.name.ends_with(".conf") && present.is_some_and(|text| text != file.text);
+            kept.extend(differs.then_some(file.name));
             let path = self.paths.files.join(file.name);
             ensure!(is_missing || !is_new, "{} is another set-up's: move it away. Nothing was changed", path.display());
             missing.extend(is_missing.then_some(file));
         }
         let has_data = token.is_for_servers() && fs::read_dir(&self.paths.data).is_ok_and(|mut it| it.any(is_data));
         let data = self.paths.data.display();
-        ensure!(!is_new || !has_data, "{data} has another set-up's data: move it away. Nothing was changed");
+        ensure!(!is_new || !has_data, "{data} has data of an earlier set-up. Nothing was changed. {MOVE_DATA}");
+        let written = Written { is_anything: !missing.is_empty(), kept };
 
         let token_file = File { name: TOKEN, text: format!("{token}\n"), is_public: false };
         let folder = &self.paths.files;
@@ -102,13 +128,17 @@ impl Folder {
             }
             run(Command::new("chown").args(["-R", "-h", "baton:"]).arg(folder))?;
         }
-        Ok(())
+        Ok(written)
     }
 
     /// Returns what to tell the user.
-    pub fn start(&self, units: &[&str]) -> anyhow::Result<String> {
+    pub fn start(&self, units: &[&str], written: &Written) -> anyhow::Result<String> {
         let folder = self.paths.files.display();
         if self.is_for_systemd {
+            // A server may be running with the package's file.
+            if written.is_anything {
+                run(Command::new("systemctl").arg("try-restart").args(units))?;
+            }
             run(Command::new("systemctl").args(["enable", "--now"]).args(units))?;
             return Ok(format!("{} started, with the files in {folder}.", units.join(" and ")));
         }

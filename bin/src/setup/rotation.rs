@@ -26,9 +26,11 @@ pub async fn rotate_secret() -> anyhow::Result<()> {
         secret.change(step, &new)?;
     }
     print_line(&format!(
-        "The {} servers have a new secret, and refuse the old one. Connections that are open stay open, so after a \
-         leak also restart the servers one by one. `baton init` prints the new token.",
-        servers.len()
+        "These {} servers have a new secret, and refuse the old one: {}\n\
+         Replace the token that you keep with your backups; `baton init` prints the new one.\n\
+         Connections that are open stay open, so after a leak also restart the servers one by one.",
+        servers.len(),
+        Vec::from_iter(servers).join(" ")
     ))
 }
 

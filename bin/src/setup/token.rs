@@ -18,7 +18,7 @@ pub struct Token {
 }
 
 /// What a proxy may know.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Cluster {
     pub hosts: Vec<Host>,
     /// The authority's certificate, as DER.
@@ -101,7 +101,7 @@ impl FromStr for Token {
 fn plain_word(field: &[u8]) -> anyhow::Result<String> {
     let is_plain = |word: &&str| word.bytes().all(|byte| byte.is_ascii_graphic() && !br#""'\"#.contains(&byte));
     let word = str::from_utf8(field).ok().filter(is_plain);
-    word.map(str::to_owned).context("the token's secret has blanks or quotes: run `baton rotate-secret` first")
+    word.map(str::to_owned).context("the token's secret or a password has blanks or quotes: change it")
 }
 
 #[cfg(test)]

@@ -202,6 +202,7 @@ impl ReplicaEnvironment for Server {
         let was_member = self.shared.published.state.borrow().sync_state_set.contains(&master.id);
         let link = slave::MasterLink {
             is_known_to_fit: was_member && self.shared.fits_set.load(Ordering::Acquire),
+            has_refused_tls: false,
             master_signs: false,
             shared: self.shared.clone(),
             roles: self.requests.roles.clone(),

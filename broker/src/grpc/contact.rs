@@ -33,9 +33,9 @@ impl Line {
         self.stream_ended.is_cancelled() || self.closed.is_cancelled() && !self.is_for_one_call()
     }
 
-    /// Whether this is another connection than `earlier`, which has broken.
+    /// Whether this is another connection than that of `earlier`, which has broken.
     pub fn replaces(&self, earlier: &Line) -> bool {
-        earlier.has_broken() && !Arc::ptr_eq(&self.calls, &earlier.calls)
+        earlier.closed.is_cancelled() && !earlier.is_for_one_call() && !Arc::ptr_eq(&self.calls, &earlier.calls)
     }
 }
 

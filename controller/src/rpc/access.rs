@@ -100,9 +100,9 @@ mod tests {
         changed.ext.insert("isCleanLivingBroker", "true");
         assert!(refusal(&changed).is_some());
         expect_test::expect![
-            "16 request 1011 needs a signature, and it carries no AccessKey: tools take accessKey and secretKey from \
+            "16 request 1011 needs a signature, and it carries no AccessKey: tools take the secret from their profile or \
              $ROCKETMQ_HOME/conf/tools.yml, Java brokers from innerClientAuthenticationCredentials, Baton from \
-             controllerAccessKey and controllerSecretKey"
+             secretFile or controllerSecretKey"
         ]
         .assert_eq(&refusal(&Frame::request(request::CLEAN_BROKER_DATA)).unwrap());
     }

@@ -110,7 +110,8 @@ pub struct Connection {
     /// it.
     pub source: SocketAddr,
     pub local: SocketAddr,
-    standing: Standing,
+    /// As it has arrived. See [`Connection::is_stranger`].
+    pub standing: Standing,
     /// See [`Connection::state`].
     state: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(crate) signs: Mutex<PeerSigning>,

@@ -85,7 +85,7 @@ impl Grpc {
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
         let upstream = connected.map_err(|_| format!("{address} does not answer"))?;
         let upstream = upstream.map_err(|error| format!("{address}: {error}"))?;
-        self.proxy.check_broker(address, upstream.checks_users)?;
+        self.proxy.check_broker(address, upstream.checks_users, self.peer.standing)?;
         Ok(upstream)
     }
 }

@@ -138,7 +138,7 @@ impl Transport for Remoting {
         let client = client.on_behalf_of(&self.client, target.access != Access::Foreign);
         let Link { connection: link, checks_users } =
             forwarding::remoting::connect(&client, target, self.proxy.user.as_ref()).await?;
-        let checked = self.proxy.check_broker(&target.address, checks_users);
+        let checked = self.proxy.check_broker(&target.address, checks_users, self.client.standing);
         *self.objection.lock() = checked.clone().err();
         checked?;
         own_link.get_or_init(|| Arc::downgrade(&link));

@@ -19,6 +19,8 @@ fn the_archive_names_no_topic_and_the_newest_secret_restores_its_oldest_moments(
     let load = Load::start(cluster.nameserver(), "orders", 1);
     load.wait_progress(50);
     let history = load.stop();
+    wait_archived(&cluster);
+    // A restore has the tables of the last point before its moment.
     let before_change = wait_archived(&cluster).to_string();
     assert_eq!(status(&cluster)["isEncrypted"], true);
 

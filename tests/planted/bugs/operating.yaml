@@ -597,7 +597,7 @@
   test: remoting::tests::access_control::the_users_travel_to_a_slave_without_the_shared_secret
   edits:
     - file: broker/src/remoting/slave_sync.rs
-      sound: 'body.hide_secret(&secret)'
+      sound: 'body.hide_secret(&secret.keys().current)'
       faulty: '()'
 
 - name: DLedgerMasterIsOverlooked

@@ -65,7 +65,7 @@ async fn list(context: &Context, _: &Given) -> anyhow::Result<()> {
 }
 
 async fn status(context: &Context, address: &str) -> anyhow::Result<Status> {
-    let body = http::fetch(address, "/status.json", context.tls.as_ref(), LARGEST_STATUS);
+    let body = http::fetch(address, "/status.json", context.as_peer.as_ref().or(context.tls.as_ref()), LARGEST_STATUS);
     let body = tokio::time::timeout(TIMEOUT, body).await.context("no answer in time")??;
     let status = body.and_then(|it| serde_json::from_slice(&it).ok());
     status.context("it tells no peers: it is no nameserver, is RocketMQ's or an older release, or wants --tls")

@@ -26,7 +26,8 @@ impl Report {
     /// Reads the answer to BATON_WATCH_ROLE of a replica that is to be in `set`.
     pub fn of_answer(set: &str, answer: &Frame) -> Report {
         match (answer.code, answer.header::<WatchRoleResponse>()) {
-            (response::GO_AWAY | response::SYSTEM_BUSY, _) => Report::Unreachable,
+            // The last one comes from a replica that has just started, and does not know the asker's user yet.
+            (response::GO_AWAY | response::SYSTEM_BUSY | response::SERVICE_NOT_AVAILABLE, _) => Report::Unreachable,
             // Another set's broker has taken the address.
             (response::SUCCESS, Ok(role)) if role.broker_name != set => Report::Unreachable,
             (response::SUCCESS, Ok(WatchRoleResponse { epoch: None, .. })) => Report::Pending,

@@ -20,7 +20,7 @@ use futures_util::future::{Fuse, FusedFuture, FutureExt};
 use node::access::Secret;
 use node::properties::with_origins;
 use node::time_slice::BatchScheduling;
-use node::tls::SecretTls;
+use node::tls::{SecretTls, is_not_offered};
 use proto::ha::{
     CHALLENGE_PACKET_SIZE, Challenge, SIGNATURE_PACKET_SIZE, SIGNING_PREFACE, SignedHandshake, decode_challenge,
     decode_signature, encode_challenge, encode_signature,
@@ -82,6 +82,8 @@ pub(crate) struct MasterLink {
     pub master: MasterAddress,
     /// The master's settings need no check in controller mode. So a failover does not wait for one.
     pub is_known_to_fit: bool,
+    /// Whether the master has closed a connection that began with TLS.
+    pub has_refused_tls: bool,
     /// Whether the master's settings say that it signs. Only that tells a slave with a fixed role.
     pub master_signs: bool,
 }
@@ -190,7 +192,7 @@ impl MasterLink {
     async fn tls(&self) -> anyhow::Result<Option<SecretTls>> {
         let Some(replicas) = &self.shared.config.tls else { return Ok(None) };
         // Baton's master closes the connection if it does not know TLS. So a failover need not wait for its settings.
-        if replicas.is_enforced && self.config().peer == Peer::Baton {
+        if (replicas.is_enforced || !self.has_refused_tls) && self.config().peer == Peer::Baton {
             return Ok(Some(replicas.tls.clone()));
         }
         let (roles, master) = (self.roles.clone(), self.master.clone());
@@ -233,6 +235,7 @@ impl MasterLink {
             None => Either::Left(stream),
             Some(tls) => {
                 let encrypted = tokio::time::timeout(SIGNATURE_TIMEOUT, stream::connect(stream, &tls)).await;
+                self.has_refused_tls = matches!(&encrypted, Ok(Err(error)) if is_not_offered(error));
                 encrypted
                     .context("timeout")
                     .and_then(|done| Ok(done?))

@@ -45,9 +45,7 @@ impl HaConfig {
 /// Why a slave's connection is not served.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error(
-        "it speaks plain text, and this master has `haTlsMode=enforcing`: give it the secret, and no `haTlsMode=disabled`"
-    )]
+    #[error("it speaks plain text, and this master has `haTlsMode=enforcing`: give it the secret and `haTlsMode`")]
     PlainText,
     #[error("it speaks TLS, and this master has no secret, or `haTlsMode=disabled`")]
     Tls,

@@ -1,6 +1,6 @@
 //! One open connection of a [`super::Client`].
 
-use super::signer::Signer;
+use super::signer::{Encryption, Signer};
 use super::task::{self, Outgoing};
 use super::window::Window;
 use super::{CallError, ClientOptions, OnBehalf, PeerHandler};
@@ -8,6 +8,7 @@ use crate::proxy_header::ProxyHeader;
 use crate::remoting::pending::Pending;
 use crate::socket::Socket;
 use crate::telemetry::REQUESTS;
+use crate::tls::SecretTls;
 use futures_util::future::Either;
 use proto::remoting::Frame;
 use std::io;
@@ -56,7 +57,12 @@ pub(super) async fn connect(
         Err(_) => return Err(failed(format!("no answer within {} ms", options.connect_timeout.as_millis()))),
     };
     let (stream, reached) = stream;
-    let tried_tls = options.secret.is_some() && !matches!(stream, Socket::Tls(_));
+    let encryption = match &stream {
+        Socket::Tls(session) if SecretTls::is_used(session.get_ref().1) => Encryption::BySecret,
+        Socket::Tls(_) => Encryption::NotTried,
+        _ if options.secret.is_some() => Encryption::NotOffered,
+        _ => Encryption::NotTried,
+    };
     let shared = Arc::new(Shared {
         address: address.to_owned(),
         pending: Pending::new(address.to_owned()),
@@ -73,7 +79,7 @@ pub(super) async fn connect(
     let window = on_behalf.map(|it| Window::new(it.output.clone()));
     tokio::spawn(task::run(stream, Arc::clone(&shared), handler, window));
     let mut connection = ClientConnection { address: address.to_owned(), shared, signer: Signer::Nobody };
-    Signer::agree(&mut connection, reached, tried_tls, options).await.map_err(failed)?;
+    Signer::agree(&mut connection, reached, encryption, options).await.map_err(failed)?;
     is_agreed.store(true, Ordering::Release);
     Ok(connection)
 }

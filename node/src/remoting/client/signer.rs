@@ -14,18 +14,28 @@ pub(super) enum Signer {
     Session(Mutex<Session>),
 }
 
+/// What the shared secret has done for a connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Encryption {
+    BySecret,
+    NotOffered,
+    /// There is no secret, or certificates are used.
+    NotTried,
+}
+
 impl Signer {
     /// Gives a new connection its signer. Asks the server for a challenge, if `options` say so. Fails if the
     /// server does not answer, or does not prove what [`Signing::Mutual`] demands.
     ///
-    /// A client that has `tried_tls` in vain says so. A server that offers it then refuses plain text. The signed
+    /// A client that has tried TLS in vain says so. A server that offers it then refuses plain text. The signed
     /// request for its proof repeats that, so an attacker in between cannot make a strict client use plain text.
     pub(super) async fn agree(
         connection: &mut ClientConnection,
         reached: SocketAddr,
-        tried_tls: bool,
+        encryption: Encryption,
         options: &ClientOptions,
     ) -> Result<(), String> {
+        let tried_tls = encryption == Encryption::NotOffered;
         let credentials = options.secret.as_ref().map(|it| it.secret.credentials()).or(options.credentials.clone());
         let is_needed = |_: &_| options.signing != Signing::Unsigned || tried_tls;
         let Some((access_key, secret)) = credentials.filter(is_needed) else { return Ok(()) };
@@ -54,7 +64,9 @@ impl Signer {
             if options.signing == Signing::Challenge && answer.code != response::SUCCESS {
                 connection.signer = Signer::RocketMq { access_key, secret };
             }
-            return if options.signing.needs_proof() { Err(unproven(&answer)) } else { Ok(()) };
+            // A server that has the secret, and does not demand it yet, has proved it in the handshake.
+            let is_unproven = options.signing.needs_proof() && encryption != Encryption::BySecret;
+            return if is_unproven { Err(unproven(&answer)) } else { Ok(()) };
         };
         let session = Session::new(&secret, &Agreed { access_key, nonce, challenge, dialled, reached });
         connection.signer = Signer::Session(Mutex::new(session));
@@ -100,7 +112,7 @@ fn unproven(answer: &Frame) -> String {
     let said =
         if answer.remark.is_some() { format!(". It says: {}", String::from_iter(remark)) } else { String::new() };
     format!(
-        "it does not prove that it has the shared secret: give it that secret, or here use `controllerSecretKey` without \
-         `controllerAclStrict`{said}"
+        "it does not prove that it has the shared secret: give it that secret, or here use `controllerSecretKey` \
+         without `controllerAclStrict`{said}"
     )
 }
