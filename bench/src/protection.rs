@@ -58,7 +58,7 @@ impl Protection {
         let bucket = "objectStoreBucket=bench\nobjectStoreAccessKey=bench\nobjectStoreSecretKey=not-a-secret";
         Ok(match self {
             Protection::Checksums => ["enabledAppendPropCRC=false".to_owned(), String::new()],
-            Protection::Tls => [SECRET.to_owned(), format!("{SECRET}\nhaTlsMode=enforcing")],
+            Protection::Tls => ["disabled", "enforcing"].map(|mode| format!("{SECRET}\nhaTlsMode={mode}")),
             Protection::Archive => [String::new(), format!("{ARCHIVED}\ntieredStoreFilePath={}", folder.display())],
             Protection::HungBucket => {
                 [String::new(), format!("{ARCHIVED}\n{bucket}\nobjectStoreEndpoint=http://{}", silent.local_addr()?)]

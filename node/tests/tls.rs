@@ -204,7 +204,10 @@ async fn http_is_served_inside_tls_too() {
 async fn a_client_believes_only_whom_it_was_told_to() {
     let (authority, other) = (Authority::new(), Authority::new());
     let server = Server::start(&authority.server("127.0.0.1"), Limits::default()).await;
-    assert!(server.call(&over_tls(&Settings::default()), b"x".to_vec()).await.is_ok(), "as RocketMQ: believes anybody");
+    let why = server.call(&over_tls(&Settings::default()), b"x".to_vec()).await.unwrap_err().to_string();
+    assert!(why.contains("name its authority"), "{why}");
+    let in_test_mode = Settings { test_mode: true, ..Settings::default() };
+    assert!(server.call(&over_tls(&in_test_mode), b"x".to_vec()).await.is_ok());
     let why = server.call(&over_tls(&other.believer()), b"x".to_vec()).await.unwrap_err().to_string();
     assert!(why.contains("TLS: invalid peer certificate"), "{why}");
     let elsewhere = Server::start(&authority.server("elsewhere.example"), Limits::default()).await;

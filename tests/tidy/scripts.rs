@@ -7,7 +7,9 @@ use std::process::Command;
 #[test]
 fn the_scripts_of_the_packages_pass_shellcheck() {
     let Some(mut shellcheck) = debian::shellcheck() else { return };
-    for (folder, ending) in [("dist", ".sh"), ("dist", ".bash"), ("scripts", "tool.sh"), ("tests/dist", ".sh")] {
+    for (folder, ending) in
+        [("dist", ".sh"), ("dist", ".bash"), ("scripts", "tool.sh"), ("tests/dist", ".sh"), ("bench", ".sh")]
+    {
         shellcheck.args(files(&root().join(folder), ending));
     }
     let run = shellcheck.arg("--external-sources").current_dir(root()).output().expect("shellcheck runs");

@@ -219,7 +219,8 @@ fn a_lost_machine_is_replaced(pages: &mut Pages, machines: &mut [Terminal]) {
     let recipe = pages.block(TUTORIAL, "A cluster of your own", 0).replace(SECOND_LINES[0], SECOND_LINES[lost]);
     machine.types(&recipe);
     machine.until(IN_SYNC, |said| is_in_sync(said, 5));
-    let said = machine.types(&pages.block(production::LOST_DISK, "4. Remove the old id", 0));
+    let remove = pages.block(production::LOST_DISK, "4. Remove the old id", 0);
+    let said = machine.types(&format!("{} -a \"$CONTROLLERS\"", remove.trim_end()));
     assert!(said.contains("replica 3 of broker-a is removed"), "{said}");
     machine.until("mqadmin listControllers -a \"$CONTROLLERS\"", |said| said.contains("\tvoter\traft id 4"));
     machine.until("mqadmin consumeMessage -t orders", |said| said.contains("BODY: first message"));

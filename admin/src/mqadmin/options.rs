@@ -254,7 +254,7 @@ fn of_profile<'a>(option: &Opt, options: &[Opt], given: &Given, profile: &'a Pro
         _ if given.has(option.short) => None,
         // A forgotten `-b` must not give all brokers a setting that was meant for one.
         "clusterName" if options.iter().any(|it| it.long == "updateAllBroker") => None,
-        "controllerAddress" if option.need == Need::Required => profile.controller_addr.as_deref(),
+        "controllerAddress" => profile.controller_addr.as_deref(),
         "clusterName" if options.iter().any(|it| chooses_brokers(it) && given.has(it.short)) => None,
         "clusterName" if option.need == Need::Required || options.iter().any(chooses_brokers) => {
             profile.cluster_name.as_deref()
