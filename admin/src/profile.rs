@@ -72,8 +72,10 @@ impl Profile {
 
     /// Those `given` on the command line, or else those of the environment, or else the profile's.
     pub fn nameservers(&self, given: Option<&str>) -> Vec<String> {
-        let variable = std::env::var("NAMESRV_ADDR").ok().filter(|it| !it.is_empty());
-        client::nameservers(given.or(variable.as_deref()).or(self.namesrv_addr.as_deref()).unwrap_or_default())
+        let variable = std::env::var("NAMESRV_ADDR").ok();
+        // The manual writes `-n "$NAMESRV_ADDR"`, which is empty where a profile is used.
+        let chosen = given.or(variable.as_deref()).filter(|it| !it.is_empty());
+        client::nameservers(chosen.or(self.namesrv_addr.as_deref()).unwrap_or_default())
     }
 
     /// Whether the [nameservers](Profile::nameservers) in use may be those of the profile's cluster.
@@ -167,6 +169,7 @@ mod tests {
     fn other_nameservers_are_another_cluster() {
         let profile = parse("namesrvAddr: 'a:1;b:1'\n").unwrap().0;
         assert_eq!(["b:1", "staging:1"].map(|it| profile.has_nameservers(Some(it))), [true, false]);
+        assert_eq!(profile.nameservers(Some("")), ["a:1", "b:1"]);
     }
 
     #[test]

@@ -67,11 +67,13 @@ pub fn join(JoinArgs { token, place }: JoinArgs) -> anyhow::Result<()> {
     let folder = Folder::new(place.dir.as_deref())?;
     let token = match folder.token()? {
         None => given,
-        // The credentials may have changed since the given token was printed.
         Some(own)
             if own.cluster.certificate == given.cluster.certificate
                 && own.is_for_servers() == given.is_for_servers() =>
         {
+            if own.to_string() != given.to_string() {
+                eprintln!("baton: note: this host keeps its credentials, which differ from the token's (SECURITY.md)");
+            }
             own
         }
         Some(other) => return Err(folder.taken(&other.cluster)),
@@ -101,7 +103,7 @@ fn set_up(folder: &Folder, token: &Token, host: Option<Host>) -> anyhow::Result<
     };
     let written = folder.write(token, &files)?;
     for name in &written.kept {
-        eprintln!("baton: note: {name} has other settings, and stays as it is; remove it to have it written anew");
+        eprintln!("baton: note: {name} has other settings, and stays as it is");
     }
     print_line(&folder.start(units, &written)?)
 }

@@ -67,7 +67,7 @@ pub struct Config {
     pub config_black_list: String,
 
     // # Security
-    /// Only users of the brokers look up routes (SECURITY.md). Needs `controllerAccessKey`. RocketMQ: everybody does.
+    /// Only users of the brokers look up routes (SECURITY.md). Needs the shared secret. RocketMQ: everybody does.
     pub authentication_enabled: bool,
     /// Users look up only the topics that they may read or write. This switches `authenticationEnabled` on, too.
     /// RocketMQ: everybody looks up every topic.

@@ -22,7 +22,8 @@ const PACKAGED: [&str; 3] = [
     include_str!("../../../dist/deb/proxy.conf"),
 ];
 
-const MOVE_DATA: &str = "Move it away; a host that joins copies everything from the others (LOST-DISK.md)";
+const MOVE_DATA: &str =
+    "Stop the servers and move it away. Its messages return only if this cluster's other hosts have them";
 
 /// What became of a host's files.
 pub struct Written {

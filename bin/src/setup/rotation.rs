@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 pub async fn rotate_secret() -> anyhow::Result<()> {
     let profile = Profile::find(|text| eprintln!("baton: note: {text}"))?;
     let secret = profile.secret()?.context("the profile has no `secretFile`: run this on a host of the cluster")?;
+    ensure!(profile.has_nameservers(None), "NAMESRV_ADDR names other nameservers than the profile: unset it");
     let servers = servers(&profile, &connect(&profile, &secret)?).await.context("the secret was not changed")?;
     let new = secret.keys().unfinished_change().map_or_else(random_word, str::to_owned);
     // From here on a second run finds the new secret, and goes on with it.
@@ -27,7 +28,7 @@ pub async fn rotate_secret() -> anyhow::Result<()> {
     }
     print_line(&format!(
         "These {} servers have a new secret, and refuse the old one: {}\n\
-         Replace the token that you keep with your backups; `baton init` prints the new one.\n\
+         Copy the secret's file to your backups: the old secret no longer opens the archive.\n\
          Connections that are open stay open, so after a leak also restart the servers one by one.",
         servers.len(),
         Vec::from_iter(servers).join(" ")
