@@ -182,15 +182,17 @@ class Cluster(IsolatedTest):
             pass
         self.assertIn("BATON_CONSOLE=overview", self.in_pod("env"))
         for name, pod in self.kubelet.pods.items():
-            self.assertIn("broker-b", pod.container.exec("mqadmin", "clusterList"), name)
+            # A proxy's user may only look names up.
+            command = "topicList" if "proxy" in name else "clusterList"
+            self.assertIn("broker-b", pod.container.exec("mqadmin", command), name)
         self.assertEqual(os.listdir(self.kubelet.pods["baton-proxy-0"].folder / "users"), ["proxyPassword"])
         for broker_set in ("broker-a", "broker-b"):
             through_proxy = (*SEND, broker_set, "-n", f"{self.container('proxy-0').host}:8080")
-            self.assertIn("SEND_OK", self.engine.on_host(*through_proxy, BATON_PROFILE=profile))
-        self.engine.on_host(*through_proxy, status=1, BATON_PROFILE=self.profile(users=None))
+            self.assertIn("SEND_OK", self.container("nameserver-0").exec(*through_proxy))
+        self.container("proxy-0").exec(*through_proxy, status=1)
         ports = {str(it["port"]) for it in self.api.call("GET", f"{CORE}/services/baton-proxy")["spec"]["ports"]}
-        admin = f"admin:{self.api.secret('baton-users')['adminPassword']}"
-        status = json.loads(str(get(f"https://{self.container('proxy-0').host}:8080/status.json", login=admin)))
+        login = f"proxy:{self.api.secret('baton-users')['proxyPassword']}"
+        status = json.loads(str(get(f"https://{self.container('proxy-0').host}:8080/status.json", login=login)))
         self.assertLess({str(it["port"]) for it in status["brokerSets"]}, ports)
         self.assertEqual(self.scrape(), [True] * 14)
 
