@@ -29,7 +29,10 @@ fn pop_and_pull(replicas: usize, messages: i32) {
     let master = &*cluster.brokers[cluster.wait_master()].address;
     for round in 0..messages / QUEUES {
         let topic = &*format!("new-{round}");
-        assert_eq!(queries::create_topic(master, topic, QUEUES).expect("an answer").code, response::SUCCESS);
+        // The controller names a master a moment before that broker serves.
+        wait_until("the topic is created", TIMEOUT, || {
+            queries::create_topic(master, topic, QUEUES).is_ok_and(|answer| answer.code == response::SUCCESS)
+        });
         std::thread::scope(|scope| {
             scope.spawn(|| pop_all(master, topic));
             scope.spawn(|| pull_all(master, topic));

@@ -45,7 +45,8 @@ impl Programs {
     fn install(&self, node: &mut Node) {
         let name = ["controller", "namesrv", "broker"].into_iter().find(|it| node.name.starts_with(it));
         let program = self.folder.join(format!("mq{}", name.expect("a server")));
-        node.run_with(move || Command::new(&program));
+        let on_host = node.on_host();
+        node.run_with(move || on_host(&program));
     }
 
     /// Runs a command line, and returns all that it prints. Panics if it fails.

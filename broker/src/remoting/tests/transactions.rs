@@ -434,6 +434,8 @@ async fn a_commit_that_the_broker_cannot_store_uses_up_no_check() {
     assert_eq!(broker.call(prepared("x", "").with_body(vec![b'x'; 600_000])).await.code, response::SUCCESS);
     // Twice as many as `transactionCheckMax`.
     for _ in 0..6 {
+        // Only a check that is sent after the last refusal shows that the broker still asks.
+        while checks.try_recv().is_ok() {}
         let (_, _, answer) = next_check(&mut checks).await;
         assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SERVICE_NOT_AVAILABLE);
     }
