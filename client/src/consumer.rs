@@ -132,9 +132,9 @@ impl PullConsumer {
     /// Returns the queues of a topic that may be read. A pull needs the master of their set.
     pub async fn queues(&self, topic: &str) -> Result<Vec<MessageQueue>, PullError> {
         let entry = self.routes.topic(topic);
-        let found = entry.wait(Urgency::Hunt, Instant::now() + self.options.timeout, |it| match &it.error {
-            Some(e @ (RouteError::NoTopic { .. } | RouteError::NoNameserver)) => Some(Err(e.clone())),
-            _ => it.route.as_ref().map(|_| Ok(it.subscribe.to_vec())),
+        let found = entry.wait(Urgency::Hunt, Instant::now() + self.options.timeout, |it| match it.final_error() {
+            Some(e) => Some(Err(e.clone())),
+            None => it.route.as_ref().map(|_| Ok(it.subscribe.to_vec())),
         });
         Ok(found.await.unwrap_or_else(|| Err(entry.missing()))?)
     }
@@ -282,9 +282,9 @@ impl PullConsumer {
         deadline: Instant,
     ) -> Result<String, RouteError> {
         let entry = self.routes.topic(&queue.topic);
-        let found = entry.wait(Urgency::Hunt, deadline, |it| match (&it.error, failed) {
-            (Some(e @ (RouteError::NoTopic { .. } | RouteError::NoNameserver)), None) => Some(Err(e.clone())),
-            _ => {
+        let found = entry.wait(Urgency::Hunt, deadline, |it| match it.final_error() {
+            Some(e) => Some(Err(e.clone())),
+            None => {
                 let address = it.route.as_deref()?.master(&queue.broker_name)?;
                 let fresh = failed
                     .is_none_or(|(old, at, _)| old != address || at.elapsed() >= self.options.retry_same_address_after);

@@ -92,6 +92,11 @@ impl Namesrv {
         self.routes.lock().insert(topic.to_owned(), route);
     }
 
+    /// As after a restart.
+    pub(crate) fn forget(&self) {
+        self.routes.lock().clear();
+    }
+
     pub(crate) fn lookups(&self) -> usize {
         self.lookups.load(Ordering::Relaxed)
     }

@@ -318,10 +318,8 @@ impl Producer {
         let retry_same_address_after = self.shared.options.retry_same_address_after;
         let mut missing = None;
         let found = entry.wait(Urgency::Hunt, deadline, |it| {
-            // A topic that does not exist will not appear by waiting. For a retry the topic has existed, so waiting may
-            // help.
-            if let (Some(RouteError::NoTopic { .. } | RouteError::NoNameserver), None) = (&it.error, failed) {
-                missing.clone_from(&it.error);
+            if let Some(error) = it.final_error() {
+                missing = Some(error.clone());
                 return Some(None);
             }
             select_from(it, target, turn, failed, retry_same_address_after).map(Some)

@@ -46,6 +46,16 @@ pub(crate) struct Snapshot {
     /// The number of look-ups that have ended, including those that failed.
     pub(crate) lookups: u64,
     pub(crate) error: Option<RouteError>,
+    was_routed: bool,
+}
+
+impl Snapshot {
+    /// The error, if waiting will not mend it. A topic that has had a route is worth waiting for, because a nameserver
+    /// that has just started knows no topic until the brokers have registered.
+    pub(crate) fn final_error(&self) -> Option<&RouteError> {
+        let is_missing = |it: &&RouteError| matches!(it, RouteError::NoTopic { .. } | RouteError::NoNameserver);
+        self.error.as_ref().filter(is_missing).filter(|_| !self.was_routed)
+    }
 }
 
 /// How urgently a caller waits.
@@ -210,7 +220,7 @@ impl Topic {
             it.lookups += 1;
             match found {
                 Ok(route) => {
-                    it.error = None;
+                    (it.error, it.was_routed) = (None, true);
                     if it.route.as_deref() != Some(&route) {
                         info!(topic = self.name, brokers = ?route.data().broker_datas, "route changed");
                         it.publish = Arc::new(route.publish_queues(&self.name));
@@ -220,7 +230,10 @@ impl Topic {
                 }
                 // No nameserver has answered, so the last route is still the best guess.
                 Err(error @ RouteError::Unreachable { .. }) => it.error = Some(error),
-                Err(error) => *it = Snapshot { lookups: it.lookups, error: Some(error), ..Snapshot::default() },
+                Err(error) => {
+                    let (lookups, was_routed) = (it.lookups, it.was_routed);
+                    *it = Snapshot { lookups, was_routed, error: Some(error), ..Snapshot::default() };
+                }
             }
         });
     }

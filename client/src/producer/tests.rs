@@ -305,6 +305,23 @@ async fn a_topic_that_appears_is_found_by_the_next_send() {
 }
 
 #[tokio::test]
+async fn a_send_waits_until_a_restarted_nameserver_knows_the_topic_again() {
+    let broker = Broker::start(Behaviour::Store).await;
+    let (namesrv, producer) = with_master(&broker).await;
+    let message = message();
+    producer.send(&message).await.unwrap();
+    namesrv.forget();
+    let topic = producer.shared.routes.topic("T");
+    topic.wait(Urgency::Hunt, Instant::now() + LONG, |it| it.route.is_none().then_some(())).await.unwrap();
+    let asked = namesrv.lookups();
+    let register = async {
+        eventually("the send keeps asking", || namesrv.lookups() > asked + 6).await;
+        namesrv.route("T", &[("a", Some(&broker.address))]);
+    };
+    tokio::join!(producer.send(&message), register).0.unwrap();
+}
+
+#[tokio::test]
 async fn many_failed_sends_share_the_look_ups() {
     const SENDS: usize = 200;
     let (old, new) = (Broker::start(Behaviour::Hang).await, Broker::start(Behaviour::Store).await);
