@@ -434,9 +434,11 @@ async fn a_commit_that_the_broker_cannot_store_uses_up_no_check() {
     assert_eq!(broker.call(prepared("x", "").with_body(vec![b'x'; 600_000])).await.code, response::SUCCESS);
     // Twice as many as `transactionCheckMax`.
     for _ in 0..6 {
-        // Only a check that is sent after the last refusal shows that the broker still asks.
+        // Checks that have queued up say nothing about the last refusal.
         while checks.try_recv().is_ok() {}
-        let (_, _, answer) = next_check(&mut checks).await;
+        let (_, times, answer) = next_check(&mut checks).await;
+        // A check that leaves between an answer and its refusal has that answer counted.
+        assert!(times == "1" || times == "2", "check {times}");
         assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SERVICE_NOT_AVAILABLE);
     }
     broker.stop().await;
