@@ -53,7 +53,7 @@ use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
 use crate::disk::{access_choice, dledger_store, retention, scrubber, store_format};
 use crate::observe::{status, trends};
-use crate::peers::{acting, address_check, registration, repair, silent_slaves, sync, topology};
+use crate::peers::{acting, address_check, registration, repair, silent_slaves, sync};
 use crate::remoting::Rpc;
 use crate::remoting::reply::pass_on;
 use crate::server::Server;
@@ -360,7 +360,6 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
     let mut tasks = vec![
         server.forward.clone().run(stop.clone()).boxed(),
         silent_slaves::run(server.clone(), stop.clone()).boxed(),
-        topology::follow::run(server.clone(), stop.clone()).boxed(),
         access_control::follow_files(server.access_control.clone(), stop.clone()).boxed(),
         background::follow_role(server.clone(), stop.clone()).boxed(),
         background::notify_consumers(server.clone(), stop.clone()).boxed(),

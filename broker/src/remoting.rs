@@ -13,6 +13,7 @@ mod cleaning;
 mod clients;
 mod configuration;
 mod connections;
+mod declaration;
 mod deletions;
 pub(crate) mod groups;
 mod ha;

@@ -9,7 +9,6 @@ use crate::observe::trends::record::Trends;
 use crate::peers::copies::OtherCopies;
 use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;
-use crate::peers::routes::Routes;
 use crate::peers::topology::Topology;
 use crate::wire::BROKER_SET;
 use catalog::Settings;
@@ -41,8 +40,7 @@ pub struct Server {
     /// For requests to nameservers and other brokers.
     pub client: Client,
     pub forward: Arc<Forward>,
-    pub routes: Arc<Routes>,
-    pub topology: Topology,
+    pub topology: Arc<Topology>,
     pub links: Arc<Links>,
     rebalances: Mutex<Rebalances>,
     /// The connections over which slaves copy this master's settings.
@@ -130,9 +128,9 @@ impl Server {
         let role = parts.replication.state();
         let forward = Arc::new(Forward::new(&parts.config, parts.store_host, role, to_master, metrics.forward.clone()));
         let access_control = Arc::new(access_control);
-        let routes = Arc::new(Routes::new(client.clone()));
+        let topology = Topology::new(client.clone());
         let links = Arc::new(Links { open: Mutex::default(), access_control: access_control.clone() });
-        let peers = OtherBrokers::new(client.clone(), routes.clone(), forward.clone());
+        let peers = OtherBrokers::new(client.clone(), topology.clone(), forward.clone());
         let broker = Broker::new(parts, Metrics::new(&mut metrics.registry), links.clone(), Box::new(peers));
         Arc::new(Server {
             copies: OtherCopies::new(&broker.config),
@@ -143,8 +141,7 @@ impl Server {
             access_control,
             client,
             forward,
-            routes,
-            topology: Topology::default(),
+            topology,
             links,
             rebalances: Mutex::default(),
             slaves: Mutex::default(),

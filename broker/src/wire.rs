@@ -104,6 +104,7 @@ pub(crate) fn refusal(error: impl Into<OperationError>) -> Frame {
         Error::BadExpression(why) => (response::SUBSCRIPTION_PARSE_FAILED, why),
         Error::FilterMissing(why) => (response::FILTER_DATA_NOT_EXIST, why),
         Error::TooManyLightQueues(why) => (response::LMQ_QUOTA_EXCEEDED, why),
+        Error::OtherLayout => (response::NOT_LEADER_FOR_QUEUE, "the topic's queues are changing: send again".into()),
         Error::TooManyLiteTopics(why) => (response::LITE_SUBSCRIPTION_QUOTA_EXCEEDED, why),
     };
     refuse(code, remark)

@@ -6,6 +6,7 @@
 //! A process (`leader/process.rs`) and the simulation (`tests/sim/controller/leader.rs`) run the same steps. Only their
 //! [`LeaderEnvironment`] differs. Reads and proposals fail with [`RaftError::NotLeader`] unless this controller leads.
 
+mod declaration;
 mod election;
 pub mod planned_change;
 pub(crate) mod process;
@@ -63,6 +64,9 @@ pub trait LeaderEnvironment: Clone + Send + Sync + 'static {
 
     /// Tells the set's master that it takes writes again.
     fn release_writes(&self, set: &BrokerSet) -> impl Future<Output = ()> + Send;
+
+    /// Ends when a declaration has changed since this call, or after `longest`. It may end earlier.
+    fn next_declaration(&self, longest: Millis) -> impl Future<Output = ()> + Send;
 
     fn sleep(&self, time: Millis) -> impl Future<Output = ()> + Send;
 

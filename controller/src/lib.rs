@@ -9,7 +9,7 @@
 //! ```
 //! The controller serves all of this on one port, that of its own entry in `controllerDLegerPeers`.
 //!
-//! - `replicas` is the replicated state: broker sets, masters, epochs, SyncStateSets.
+//! - `replicas` is the replicated state: broker sets, masters, epochs, SyncStateSets, and each cluster's declaration.
 //! - `liveness` decides when an election is due.
 //! - `monitor` turns heartbeats, closed connections and requests into commands.
 //! - `leader` carries out registrations, elections and switchovers step by step, in a process and in the simulation.
@@ -212,8 +212,13 @@ pub async fn start_with(
     let router = router.layer(axum::middleware::from_fn(raft::transport::limit_questions));
     info!(%local, group, self_id = peers.name(peers.self_id), peers = ?peers.addresses, "controller serving");
     let client = Client::new(options);
-    let leader =
-        Leader::new(Process { raft: raft.clone(), monitor: monitor.clone(), client, metrics: metrics.clone() });
+    let leader = Leader::new(Process {
+        raft: raft.clone(),
+        monitor: monitor.clone(),
+        client,
+        metrics: metrics.clone(),
+        declared: Default::default(),
+    });
     let service = Arc::new(rpc::Service {
         config: config.clone(),
         peers,

@@ -12,6 +12,7 @@ mod candidate;
 mod cause;
 mod clean;
 mod command;
+mod declaration;
 mod elect;
 pub mod event_log;
 pub mod explain;
@@ -31,9 +32,10 @@ pub use broker_set::{BrokerSet, Replica};
 pub use candidate::{Candidate, CandidateReport, CandidateResult, ElectMode, Eligibility, UncleanElection, Zone};
 pub use cause::{Cause, FAILED_DISK_AGE, MovedBy};
 pub use command::{
-    AlterSyncStateSet, ApplyBrokerId, Clean, CleanLiving, Drain, Drained, Elect, Fence, Freeze, Pause, RaftCommand,
-    RecordRefusal, Register, RemoveDead, ReportEpoch, Retire, Retired,
+    AlterSyncStateSet, ApplyBrokerId, Clean, CleanLiving, Declare, Drain, Drained, Elect, Fence, Freeze, Pause,
+    RaftCommand, RecordRefusal, Register, RemoveDead, ReportEpoch, Retire, Retired,
 };
+pub use declaration::Declaration;
 pub use elect::{Choice, Election};
 pub use event_log::{Operation, PromotionTimes, RoleChange};
 pub use impairment::{Impairment, Impairments};
@@ -65,13 +67,22 @@ pub struct Replicas {
     sets: BTreeMap<String, BrokerSet>,
     /// Sets that operators have erased, by name.
     erased: BTreeMap<String, Erased>,
+    /// By cluster.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    declarations: BTreeMap<String, Declaration>,
 }
 
 impl Default for Replicas {
     /// The state of an empty log. The first leader raises its version with an entry.
     fn default() -> Replicas {
         let version = migrate::UNMARKED_VERSION;
-        Replicas { version, wanted_version: None, sets: BTreeMap::new(), erased: BTreeMap::new() }
+        Replicas {
+            version,
+            wanted_version: None,
+            sets: BTreeMap::new(),
+            erased: BTreeMap::new(),
+            declarations: BTreeMap::new(),
+        }
     }
 }
 
@@ -125,6 +136,7 @@ impl Replicas {
             RaftCommand::Freeze(it) => self.freeze(index, it)?,
             RaftCommand::Pause(it) => self.pause(index, it)?,
             RaftCommand::Retire(it) => self.retire(index, it)?,
+            RaftCommand::Declare(it) => self.declare(it),
             RaftCommand::Barrier { keeps_version, .. } => {
                 if keeps_version {
                     self.wanted_version = None;
@@ -163,6 +175,8 @@ impl Replicas {
     pub fn bump_epochs_after_restore(&mut self, index: u64, from: RestoredFrom) {
         // The new log has no entry that a lower version has written.
         self.version = self.version.max(LOWEST_VERSION);
+        // The brokers have newer ones, and give them back.
+        self.declarations.clear();
         for set in self.sets.values_mut().filter(|it| it.master_epoch > Epoch::ZERO) {
             set.master_epoch = set.master_epoch.skip(LOST_EPOCHS);
             set.sync_state_set_epoch = set.sync_state_set_epoch.saturating_add(LOST_EPOCHS);

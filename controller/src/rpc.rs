@@ -10,6 +10,7 @@ pub use query::replicas_info;
 mod access;
 mod admin;
 mod broker;
+mod declaration;
 mod election;
 mod freeze;
 mod history;

@@ -5,6 +5,7 @@
 
 mod keys;
 mod rotation;
+mod seal;
 mod secret;
 mod settings;
 mod start;

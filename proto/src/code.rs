@@ -194,6 +194,8 @@ pub mod request {
     pub const BATON_EXPLAIN: i32 = 31011;
     /// Baton, from the controller leader to other controllers and to slaves: when have you last heard this replica?
     pub const BATON_LAST_HEARTBEAT: i32 = 31012;
+    /// Master → controller leader: reads and changes the cluster's declaration.
+    pub const BATON_DECLARE: i32 = 31013;
     /// Baton, to the controller leader: add or remove a controller, or transfer the leadership.
     pub const BATON_CONTROLLERS: i32 = 31020;
     /// Baton, operator to broker: list what was cut from the log, or return messages of it.
@@ -208,18 +210,22 @@ pub mod request {
     pub const BATON_VERIFY_ARCHIVE: i32 = 31025;
     /// Baton, operator to master: bring a deleted topic back.
     pub const BATON_UNDELETE_TOPIC: i32 = 31026;
+    /// Tool → broker: the cluster's sets, and what they disagree about.
+    pub const BATON_DECLARATION: i32 = 31027;
+    /// Tool → master: retires a set of the cluster, or lets it serve again.
+    pub const BATON_DECLARE_SET: i32 = 31028;
     /// Baton, operator to master: forget how far a group has read a topic, so that no message is kept for it.
     pub const BATON_DELETE_OFFSETS: i32 = 31029;
     /// Baton, to every process on a new connection: return what [`crate::signature`] needs to sign for the connection.
     pub const BATON_CHALLENGE: i32 = 31030;
     /// Baton, operator to every server: take one step towards another shared secret.
     pub const BATON_CHANGE_SECRET: i32 = 31031;
+    /// Tool → master: sends some of the set's dead letters to other sets.
+    pub const BATON_MOVE_DEAD_LETTERS: i32 = 31032;
     /// Baton, replica to master: keep a popped message invisible for another time, under the same receipt handle.
     pub const BATON_RENEW_MESSAGE: i32 = 31040;
     /// Baton, replica to master: make a popped message a dead letter of its group.
     pub const BATON_DEAD_LETTER: i32 = 31041;
-    /// Baton, between brokers: return the broker sets that you remember for a topic, also those that have just left.
-    pub const BATON_TOPIC_SETS: i32 = 31042;
     /// Baton, between nameservers: return the brokers that you know, and their topics.
     pub const BATON_PEER_ROUTES: i32 = 31050;
     /// Baton, operator to nameserver: return the proxies that use you.

@@ -24,6 +24,8 @@ pub const EARLIER_TWINS: &str = "batonEarlierTwins";
 pub const FIRST_APPEND: &str = "batonFirstAppend";
 /// Marks a send whose message ids were made for one call of its producer. An equal message is then provably a repeat.
 pub const UNIQUE_IDS: &str = "batonUniqueIds";
+/// In a send of a message group: the number of the topic's layout that has led it to this queue.
+pub const LAYOUT: &str = "batonLayout";
 /// In place of a replica's id: a proxy, or a broker of another set.
 pub const BY_OUTSIDER: BrokerId = BrokerId(-1);
 /// A replica answers BATON_WATCH_ROLE after this time, even if nothing has changed.

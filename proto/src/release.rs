@@ -21,6 +21,8 @@ pub const DERIVED_MINIMUM_FORMAT: FormatVersion = 5;
 pub const ENCRYPTED_ARCHIVE_FORMAT: FormatVersion = 5;
 /// From this format on, a user may have an old password beside the present one.
 pub const OLD_PASSWORD_FORMAT: FormatVersion = 5;
+/// From this format on, the controllers keep the declaration of each cluster.
+pub const DECLARATION_FORMAT: FormatVersion = 5;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

@@ -74,10 +74,14 @@ impl Catalog {
         self.shared.is_from_backup.load(Ordering::Acquire)
     }
 
-    /// Whether this process has had a master's tables, or was the master itself. Until then its users and policies may
-    /// be older than the set's.
+    /// Whether this process has had a master's tables, or has caught up with the cluster as master. Until then its
+    /// users and policies may be outdated.
     pub fn is_current(&self) -> bool {
         self.shared.is_current.initialized()
+    }
+
+    pub fn make_current(&self) {
+        let _was_current = self.shared.is_current.set(());
     }
 
     /// Waits until [`Catalog::is_current`].

@@ -11,6 +11,7 @@
 //! slave                               └─▶ Follower ─▶ Progress ─▶ journal ─▶ next poll
 //! ```
 //! - `settings`, `progress` are the tables. Pure. `progress` says how to add one.
+//! - [`declaration`] is the part of the settings that holds for the whole cluster, with its rules. Pure.
 //! - `leader` decides when a master may answer, and which slaves have enough to be in the SyncStateSet. Pure.
 //! - [`follower`] decides what a slave may apply and acknowledge. Pure.
 //! - `ledger` numbers the updates, keeps them for the slaves, and refuses those of a replaced master. Pure.
@@ -18,6 +19,7 @@
 //! - [`sync`] has the request with which slaves copy the tables.
 //! - `files` writes RocketMQ's JSON files and their journals, and deals with damaged ones.
 
+pub mod declaration;
 mod error;
 mod files;
 pub mod follower;

@@ -98,6 +98,11 @@ impl Progress {
         self.revision
     }
 
+    /// Changes when a group gets its first offset in a topic, or loses its last one.
+    pub fn readers_revision(&self) -> u64 {
+        self.offsets.readers_revision
+    }
+
     pub fn offsets(&self) -> &OffsetTable {
         &self.offsets
     }

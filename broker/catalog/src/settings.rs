@@ -9,6 +9,8 @@ pub mod groups;
 pub(crate) mod owner;
 pub mod topics;
 
+use crate::declaration::{Declaration, Entry};
+use attributes::Attributes;
 use auth::Directory;
 use deleted_topics::DeletedTopic;
 use groups::{GroupFact, GroupTable};
@@ -30,6 +32,7 @@ pub struct Settings {
     pub modes: MessageRequestModeTable,
     /// Users and what they may do.
     pub directory: Arc<Directory>,
+    pub declaration: Declaration,
 }
 
 /// When a change happens: the master's epoch, the number of the change, and the wall clock in ms for Java's
@@ -53,6 +56,8 @@ pub enum Change {
     PutTopic(TopicConfig),
     /// Creates the topic unless it exists. Several producers may find it missing at the same time.
     CreateTopic(TopicConfig),
+    /// Changes nothing if there is no such topic.
+    SetAttributes(String, Attributes),
     /// Also marks the topic, because its messages are still to be deleted. A light queue is only marked.
     RemoveTopic(String),
     /// Follows the removal of a light queue. It keeps its messages from this offset of the log on.
@@ -76,6 +81,10 @@ pub enum Change {
     SetRequestMode(MessageRequestMode),
     /// Changes users or policies. A change that is refused has no effect, so check it before.
     Directory(auth::Change),
+    /// Puts entries into the copy of the declaration.
+    Declare(Vec<Arc<Entry>>),
+    /// Ends [`Declaration::is_detached`].
+    Attach,
     /// Raises the DataVersions, so that a new master's tables count as newer than any older master's.
     Adopt,
 }
@@ -89,11 +98,12 @@ pub struct Touched {
     pub modes: bool,
     /// Users and policies.
     pub directory: bool,
+    pub declaration: bool,
 }
 
 impl Touched {
     pub fn any(self) -> bool {
-        self.topics || self.groups || self.modes || self.directory
+        self.topics || self.groups || self.modes || self.directory || self.declaration
     }
 
     pub(crate) fn and(self, other: Touched) -> Touched {
@@ -102,6 +112,7 @@ impl Touched {
             groups: self.groups || other.groups,
             modes: self.modes || other.modes,
             directory: self.directory || other.directory,
+            declaration: self.declaration || other.declaration,
         }
     }
 }
@@ -112,6 +123,10 @@ impl Settings {
         match change {
             Change::CreateTopic(config) if self.topics.get(&config.topic_name).is_some() => {}
             Change::CreateTopic(config) | Change::PutTopic(config) => touched.topics = self.topics.put(config, at),
+            Change::SetAttributes(name, attributes) => {
+                let config = self.topics.config(&name).map(|it| TopicConfig { attributes, ..it.clone() });
+                touched.topics = config.is_some_and(|config| self.topics.put(config, at));
+            }
             Change::RemoveTopic(name) => {
                 touched.modes = self.modes.message_request_mode_map.remove(&name).is_some();
                 touched.groups = self.groups.forget_topic(&name, at);
@@ -137,6 +152,8 @@ impl Settings {
             }
             Change::SetRequestMode(mode) => touched.modes = self.set_mode(mode),
             Change::Directory(change) => touched.directory = self.change_directory(&change),
+            Change::Declare(entries) => touched.declaration = self.declaration.put(&entries, at),
+            Change::Attach => touched.declaration = self.declaration.attach(at),
             Change::Adopt => {
                 self.topics.version = at.after(&self.topics.version);
                 self.groups.version = at.after(&self.groups.version);
@@ -144,6 +161,11 @@ impl Settings {
             }
         }
         touched
+    }
+
+    /// The attributes that a change of a topic starts from: the cluster's, or else this set's.
+    pub fn attributes(&self, topic: &str) -> Option<&Attributes> {
+        self.declaration.attributes(topic).or_else(|| Some(&self.topics.config(topic)?.attributes))
     }
 
     /// The mode that an operator has set for a group and a topic.

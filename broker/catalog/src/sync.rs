@@ -5,6 +5,7 @@
 //! The master answers as soon as it has something newer, or after `waitMills` with nothing. A Java master answers 3
 //! (not supported).
 
+use crate::declaration::DeclarationFile;
 use crate::progress::update::Update;
 use crate::settings::Settings;
 use crate::settings::delta::Delta;
@@ -112,6 +113,8 @@ pub struct SyncBody {
     /// Users and policies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub directory: Option<Arc<Directory>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declaration: Option<DeclarationFile>,
     /// The users whose password is the shared secret. `directory` has a random one for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub users_with_secret: Vec<String>,
@@ -148,6 +151,7 @@ impl SyncBody {
             groups: Some(settings.groups.to_file()),
             request_modes: Some(settings.modes.clone()),
             directory: Some(settings.directory.clone()),
+            declaration: Some(settings.declaration.to_file()),
             ..SyncBody::default()
         }
     }

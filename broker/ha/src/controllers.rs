@@ -658,6 +658,11 @@ impl Controllers {
         figures.table.get("commitLogMinOffset")?.parse().ok()
     }
 
+    /// The error says why the leader has not answered, or why it has refused.
+    pub(crate) async fn call_leader(&self, request: Frame) -> Result<Frame, String> {
+        self.ask(request).await.and_then(|answer| ok(&answer).cloned()).map_err(|error| error.to_string())
+    }
+
     /// Asks the leader. If it does not answer or no longer leads, the request goes once more to the new leader.
     async fn ask(&self, request: Frame) -> Result<Frame, RequestError> {
         let leader = self.leader().await?;

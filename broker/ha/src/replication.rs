@@ -35,6 +35,7 @@ use parking_lot::Mutex;
 use proto::body::SyncStateSet;
 use proto::header::{HoldWritesRequest, NotifyBrokerRoleChangedRequest};
 use proto::release::FormatVersion;
+use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, MASTER_ID, Millis, Offset};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -265,6 +266,16 @@ impl Replication {
         let controllers = self.controllers.clone()?;
         // The client's connections belong to the runtime that sends the heartbeats.
         self.runtime.spawn(async move { controllers.oldest_offset(&master).await }).await.ok()?
+    }
+
+    /// Sends a request to the leader of the controllers. The error says why it has not succeeded.
+    pub async fn call_controllers(&self, request: Frame) -> Result<Frame, String> {
+        let controllers = self.controllers.clone().ok_or("this broker has no controllers")?;
+        let call = {
+            let _runtime = self.runtime.enter();
+            node::task::spawn(async move { controllers.call_leader(request).await })
+        };
+        call.await.map_err(|error| error.to_string())?
     }
 
     /// Handles BATON_LAST_HEARTBEAT (31012): whether the master answers this slave within `wait`, or sends it bytes.

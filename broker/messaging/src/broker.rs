@@ -5,7 +5,6 @@ use crate::config::Config;
 use crate::consume::lite_pull::tables::{FirstPulls, UnwantedMessages};
 use crate::consume::lite_topics::LiteSubscriptions;
 use crate::consume::long_polling::LongPolling;
-use crate::consume::new_groups::recent::NewGroups;
 use crate::consume::skips::recent::RecentSkips;
 use crate::counters::metrics::Metrics;
 use crate::counters::statistics::Statistics;
@@ -22,7 +21,7 @@ use catalog::Catalog;
 use ha::{Replication, Role, RoleState};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use proto::body::LaggingGroup;
 use proto::{BrokerId, MASTER_ID, Offset, light_queue};
 use std::collections::BTreeSet;
@@ -46,6 +45,7 @@ pub struct Broker {
     /// The configuration with which the broker was started. [`Broker::live`] has what operators have changed since.
     pub config: Config,
     live: ArcSwap<Config>,
+    pub(crate) secret: Option<node::access::Secret>,
     /// The address that clients are told, `brokerIP1:port`.
     pub address: String,
     /// The address that records and message ids contain.
@@ -66,7 +66,10 @@ pub struct Broker {
     /// Held while deleted topics are brought back.
     pub(crate) undeleting: tokio::sync::Mutex<()>,
     pub clients: Arc<Mutex<ClientTable>>,
-    pub(crate) new_groups: Mutex<NewGroups>,
+    /// Held while a group gets its first offsets in a topic.
+    pub(crate) new_groups: Mutex<()>,
+    /// Shared by sends from the check of their layout until they are in the log.
+    pub(crate) placing: RwLock<()>,
     pub(crate) first_pulls: Mutex<FirstPulls>,
     pub(crate) unwanted: Mutex<UnwantedMessages>,
     /// Notified when a read meets members that differ, and the group's settings do not say so yet.
@@ -115,6 +118,7 @@ impl Broker {
             delay_levels: config.delay_levels(),
             waiting: Waiting::default(),
             live: ArcSwap::from_pointee(config.clone()),
+            secret: config.secret().unwrap_or_default(),
             config,
             address,
             store_host,
@@ -125,6 +129,7 @@ impl Broker {
             undeleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
             new_groups: Mutex::default(),
+            placing: RwLock::default(),
             first_pulls: Mutex::default(),
             unwanted: Mutex::default(),
             filters_differ: Default::default(),
@@ -152,6 +157,11 @@ impl Broker {
         self.store.set_reserved_hours(config.file_reserved_time);
         self.replication.limit_copying(config.copy_limit());
         self.live.store(Arc::new(config));
+    }
+
+    /// Whether this set takes no sends any more.
+    pub fn is_retired(&self) -> bool {
+        self.live().retired || self.catalog.settings().declaration.is_retired(&self.config.broker_name)
     }
 
     pub fn is_master(&self) -> bool {

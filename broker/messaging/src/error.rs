@@ -14,6 +14,14 @@ pub enum ChangeError {
     /// Nothing was changed.
     #[error(transparent)]
     TooFew(#[from] TooFewInSync),
+    #[error("the cluster's declaration cannot be changed now, because the controllers do not confirm it: {0}")]
+    Controllers(String),
+    #[error("the declaration of {0} would take more than {most} bytes", most = proto::body::DECLARATION_BATCH)]
+    TooLarge(String),
+    #[error("{0} is encrypted with another shared secret: give all sets of the cluster the same one")]
+    OtherSecret(String),
+    #[error("this cluster has no declaration, which needs Baton's controllers and format version 5")]
+    NoDeclaration,
 }
 
 /// Texts are for the client. Tools match some of them, so they are RocketMQ's where it has one.
@@ -45,6 +53,8 @@ pub enum OperationError {
     FilterMissing(String),
     TooManyLightQueues(String),
     TooManyLiteTopics(String),
+    /// The topic's queues are changing, and the send's message group may be about to move.
+    OtherLayout,
 }
 
 /// Whose setting forbids a pull. The numbers are those of RocketMQ's `ForbiddenType`.
@@ -94,7 +104,11 @@ impl From<ChangeError> for OperationError {
                 CatalogError::NotWritten(_) | CatalogError::BeingDeleted(_) | CatalogError::OtherVersion,
             )
             | ChangeError::NotReplicated(NotReplicated::ReplicaBehind(_) | NotReplicated::TooFew(_))
-            | ChangeError::TooFew(_) => OperationError::Failed(why),
+            | ChangeError::TooFew(_)
+            | ChangeError::Controllers(_)
+            | ChangeError::TooLarge(_)
+            | ChangeError::OtherSecret(_)
+            | ChangeError::NoDeclaration => OperationError::Failed(why),
         }
     }
 }

@@ -1,12 +1,12 @@
 //! How this crate reaches other processes. The front end implements both traits.
 
+use crate::broker::Broker;
 use crate::clients::ConnectionId;
 use crate::config::Config;
 use crate::consume::lite_topics::LiteClient;
 use catalog::Settings;
 use futures_util::future::BoxFuture;
 use proto::Offset;
-use proto::body::SubscriptionGroupConfig;
 use proto::message::Message;
 
 /// The connections of clients that have sent a heartbeat.
@@ -37,22 +37,15 @@ pub struct Commit<'a> {
     pub offset: i64,
 }
 
-/// The master of this set, and the other broker sets. `config` names the nameservers that know them.
+/// The master of this set, and the other broker sets.
 pub trait Peers: Send + Sync {
     /// Whether this slave can forward requests to its master now.
     fn reaches_master(&self) -> bool;
     /// Passes a consumer offset that came with a pull on to the master.
     fn commit(&self, config: &Config, commit: Commit<'_>);
-    /// Whether another set may have the group's progress in the topic. One that does not answer may.
-    fn may_know<'a>(&'a self, config: &'a Config, group: &'a str, topic: &'a str) -> BoxFuture<'a, bool>;
-    /// The settings that a group has in the other sets of a topic, as far as these answer.
-    fn group_settings<'a>(
-        &'a self,
-        config: &'a Config,
-        group: &'a str,
-        topic: &'a str,
-    ) -> BoxFuture<'a, Vec<SubscriptionGroupConfig>>;
+    /// Whether the topic may lie in another set that does not record what its groups read.
+    fn has_undeclared_sets<'a>(&'a self, broker: &'a Broker, topic: &'a str) -> BoxFuture<'a, bool>;
     /// Sends a message to the master of another set, and blocks the thread until that one has it. `popped_by` names the
     /// group if the message is for the retry topic of a pop. After an error it may succeed later.
-    fn send(&self, config: &Config, message: Message, popped_by: Option<&str>) -> Result<(), String>;
+    fn send(&self, broker: &Broker, message: Message, popped_by: Option<&str>) -> Result<(), String>;
 }

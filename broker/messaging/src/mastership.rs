@@ -1,5 +1,6 @@
 //! What a replica has only while it is the master, or acts for it. `promotion` begins and ends it.
 
+use crate::settings::declaration::Declarer;
 use crate::waiting::pop::pops::Pops;
 use crate::waiting::timers::schedule::Schedule;
 use crate::waiting::transactions::claims::Transactions;
@@ -29,6 +30,7 @@ pub struct Mastership {
     pub(crate) ended: CancellationToken,
     pub(crate) schedule: Mutex<Schedule>,
     pub transactions: Transactions,
+    pub(crate) declarer: Declarer,
     /// What this master knows of the set's archive.
     pub archive: watch::Sender<ArchiveStatus>,
 }

@@ -75,6 +75,7 @@ impl Broker {
             ended: Default::default(),
             schedule: Default::default(),
             transactions: Default::default(),
+            declarer: Default::default(),
             archive: Default::default(),
         })
     }
@@ -101,6 +102,9 @@ impl Broker {
         let revision = self.catalog.read(Progress::revision);
         // Fails only when the broker is stopping.
         let _ = self.catalog.become_master(epoch).await;
+        if !self.has_declaration() {
+            self.catalog.make_current();
+        }
         node::task::spawn(catch_up(self.clone(), mastership, revision, stop.clone()));
         // Notes when the slaves have the settings. After a failure the first send to an empty queue tries again.
         let broker = self.clone();

@@ -3,6 +3,7 @@
 use crate::broker::Broker;
 use crate::consume::group_facts;
 use crate::produce::deduplication;
+use crate::settings::declaration;
 use crate::waiting::{delay, pop, retry_transfer, timers, transactions};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -24,6 +25,7 @@ impl Broker {
             timers::run(self.clone(), stop.clone()).boxed(),
             deduplication::run(self.clone(), stop.clone()).boxed(),
             group_facts::run(self.clone(), stop.clone()).boxed(),
+            declaration::run(self.clone(), stop.clone()).boxed(),
             wake_readers(self.clone(), stop.clone()).boxed(),
         ]
     }

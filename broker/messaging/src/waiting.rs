@@ -14,7 +14,7 @@ pub(crate) mod state;
 pub(crate) mod timers;
 pub(crate) mod transactions;
 
-pub use dead_letters::{first_dead_letter_position, move_dead_letters};
+pub use dead_letters::{first_dead_letter_position, move_dead_letters, send_dead_letters_away};
 pub use delay::{first_delayed_position, log_position};
 pub use hand_over::pass_on_progress;
 pub use pop::table::GroupQueue;

@@ -61,6 +61,8 @@ pub(super) fn snapshot(broker: &Broker, with_settings: bool, users_secrets: Opti
 fn settings(broker: &Broker, users_secrets: Option<&Secrets>) -> Settings {
     let mut tables = broker.catalog.whole_settings();
     describe_store(&broker.store, true, &mut tables);
+    // A restored set must not bring the declaration of its moment into a cluster that has gone on.
+    tables.declaration = None;
     let users = tables.directory.take().unwrap_or_default();
     // A plain archive without users can be restored without its secret.
     let secrets = users_secrets.filter(|_| *users != auth::Directory::default());

@@ -4,15 +4,13 @@ use super::operation::{Failure, Here, Operation};
 use super::other_sets::OtherSets;
 use super::status::{self, internal, successful};
 use crate::forward;
-use crate::peers::topology::{BrokerSet, Freshness, NoSets, Sets, Topology};
+use crate::peers::topology::{BrokerSet, NoSets, Sets};
 use crate::router;
 use crate::server::Server;
 use crate::wire::BROKER_SET;
-use catalog::attributes::is_fifo;
-use futures_util::future::join_all;
+use catalog::attributes::{Attributes, is_fifo_type};
 use ha::Role;
 use messaging::Broker;
-use messaging::settings::strictest;
 use node::clock::monotonic_ms;
 use node::remoting::{Client, Connection, Reply};
 use parking_lot::Mutex;
@@ -29,8 +27,6 @@ use std::time::Duration;
 
 /// Longest wait for another set. Mostly the call's deadline comes first.
 const ANSWER: Duration = Duration::from_secs(10);
-/// How long the other sets may take to tell the settings of a group that one set lacks.
-const GROUP_SEARCH: Duration = Duration::from_secs(1);
 /// For so long after a failed send a set gets only the messages that no other one takes.
 const TROUBLE_LASTS: Millis = 5_000;
 
@@ -47,6 +43,8 @@ pub struct Cluster {
     other_sets: OtherSets,
     /// By broker set, until when it is in trouble.
     troubles: Mutex<BTreeMap<String, Millis>>,
+    /// By broker set, since when.
+    masterless: Mutex<BTreeMap<String, Millis>>,
 }
 
 impl Cluster {
@@ -54,7 +52,7 @@ impl Cluster {
         let client = server.client_for_forwarding();
         let hold_ms = server.broker.config.forward_hold_millis;
         let other_sets = OtherSets::new(client.clone(), server.forward.pauses.clone(), hold_ms);
-        Cluster { client, other_sets, server, troubles: Mutex::default() }
+        Cluster { client, other_sets, server, troubles: Mutex::default(), masterless: Mutex::default() }
     }
 
     pub fn server(&self) -> &Arc<Server> {
@@ -76,18 +74,21 @@ impl Cluster {
     }
 
     pub async fn sets(&self, topic: &str) -> Result<Sets, Status> {
-        Topology::sets(self.server(), topic, Freshness::USUAL).await.map_err(|why| no_sets(topic, why))
-    }
-
-    /// The sets over which message groups are spread.
-    pub async fn sets_for_groups(&self, topic: &str) -> Result<Sets, Status> {
-        let sets = Topology::sets(self.server(), topic, Freshness::ORDERED).await.map_err(|why| no_sets(topic, why))?;
-        self.server().topology.has_message_groups(topic);
-        Ok(sets)
+        self.server.topology.sets(self.broker(), topic).await.map_err(|why| no_sets(topic, why))
     }
 
     pub async fn newest_sets(&self, topic: &str) -> Result<Sets, Status> {
-        Topology::newest_sets(self.server(), topic).await.map_err(|why| no_sets(topic, why))
+        self.server.topology.newest_sets(self.broker(), topic).await.map_err(|why| no_sets(topic, why))
+    }
+
+    /// For how long this broker has found a set without a master.
+    pub fn masterless_for(&self, set: &BrokerSet) -> Millis {
+        let mut masterless = self.masterless.lock();
+        if set.master.is_some() {
+            masterless.remove(&set.name);
+            return 0;
+        }
+        monotonic_ms().saturating_sub(*masterless.entry(set.name.clone()).or_insert_with(monotonic_ms))
     }
 
     /// A send to this set has failed, or has not been answered in time.
@@ -152,65 +153,48 @@ impl Cluster {
         if !self.broker().config.enable_topic_message_type_check {
             return Ok(None);
         }
-        let of = |config: &TopicConfig| {
-            let name = config.attributes.get("message.type")?;
+        let of = |attributes: &Attributes| {
+            let name = attributes.get("message.type")?;
             MessageType::ALL.into_iter().find(|it| it.name() == name)
         };
         Ok(self.of_topic(Target { set: &self.nearest(sets).name, topic }, of).await?.flatten())
     }
 
-    /// Reads the settings of a topic. `None` if this set is asked, and lacks it.
-    async fn of_topic<T>(&self, target: Target<'_>, read: impl Fn(&TopicConfig) -> T) -> Result<Option<T>, Status> {
+    /// Reads the attributes of a topic. `None` if this set is asked, and lacks it.
+    async fn of_topic<T>(&self, target: Target<'_>, read: impl Fn(&Attributes) -> T) -> Result<Option<T>, Status> {
         let Target { set, topic } = target;
-        if set == self.own_set() {
-            return Ok(self.broker().catalog.settings().topics.config(topic).map(read));
+        let known = self.broker().catalog.settings().attributes(topic).map(&read);
+        if known.is_some() || set == self.own_set() {
+            return Ok(known);
         }
         let header = GetTopicConfigRequest { topic: topic.to_owned() };
         let question = Frame::request(request::GET_TOPIC_CONFIG).with_header(&header);
         let answer = successful(Box::pin(self.ask_other_set(Target { set, topic }, question)).await?)?;
-        Ok(Some(read(&proto::json::from_slice(&answer.body).map_err(internal)?)))
+        Ok(Some(read(&proto::json::from_slice::<TopicConfig>(&answer.body).map_err(internal)?.attributes)))
     }
 
     pub async fn is_fifo(&self, target: Target<'_>) -> Result<bool, Status> {
-        let own = self.broker().catalog.settings().topics.config(target.topic).map(is_fifo);
-        match own {
-            Some(is_fifo) => Ok(is_fifo),
-            None => Ok(self.of_topic(target, is_fifo).await? == Some(true)),
-        }
+        Ok(self.of_topic(target, is_fifo_type).await? == Some(true))
     }
 
-    /// The settings with which a group reads a topic. It reads a FIFO topic in order, whatever its own settings say.
-    ///
-    /// A group that a set lacks has the settings with which its first pop would create it there: those of the topic's
-    /// other sets, or else the defaults.
+    /// The settings with which a group reads a topic. It reads a FIFO topic in order, whatever its own settings say. A
+    /// group that does not exist has those with which its first pop will create it.
     pub async fn group(&self, target: Target<'_>, name: &str) -> Result<Arc<SubscriptionGroupConfig>, Status> {
-        let mut settings = match self.group_in(target, name).await? {
-            Some(settings) => settings,
-            None => Box::pin(self.group_in_other_sets(target, name)).await.unwrap_or_default().into(),
-        };
+        let mut settings = self.group_in(target, name).await?.unwrap_or_default();
         if !settings.consume_message_orderly && self.is_fifo(target).await? {
             Arc::make_mut(&mut settings).consume_message_orderly = true;
         }
         Ok(settings)
     }
 
-    async fn group_in_other_sets(
-        &self,
-        Target { set, topic }: Target<'_>,
-        name: &str,
-    ) -> Option<SubscriptionGroupConfig> {
-        let sets = if topic.is_empty() { return None } else { self.sets(topic).await.ok()? };
-        let mut questions = Vec::new();
-        for other in sets.iter().filter(|other| other.name != set) {
-            questions.push(tokio::time::timeout(GROUP_SEARCH, self.group_in(Target { set: &other.name, topic }, name)));
-        }
-        let found = join_all(questions).await.into_iter().filter_map(|answer| answer.ok()?.ok()?);
-        strictest(found.map(Arc::unwrap_or_clone))
-    }
-
+    /// Only a set that the declaration does not cover has to be asked.
     async fn group_in(&self, target: Target<'_>, name: &str) -> Result<Option<Arc<SubscriptionGroupConfig>>, Status> {
-        if target.set == self.own_set() {
-            return Ok(self.broker().catalog.settings().groups.get(name).cloned());
+        {
+            let settings = self.broker().catalog.settings();
+            let is_agreed = || settings.declaration.group(name).is_none_or(|it| it.settings.agreed().is_some());
+            if target.set == self.own_set() || (settings.declaration.has_joined(target.set) && is_agreed()) {
+                return Ok(settings.groups.get(name).cloned());
+            }
         }
         let header = GetSubscriptionGroupConfigRequest { group: name.to_owned() };
         let question = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_header(&header);

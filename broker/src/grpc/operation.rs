@@ -13,7 +13,7 @@ use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
 use proto::body::{GetConsumerListByGroupResponseBody, LiteSubscriptionRequest};
 use proto::code::{request, response};
-use proto::forward::{ForwardHeader, ForwardOutcome, UNIQUE_IDS};
+use proto::forward::{ForwardHeader, ForwardOutcome, LAYOUT, UNIQUE_IDS};
 use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::pop::ReceiptHandle;
@@ -109,6 +109,9 @@ impl Operation for Append {
         self.forward_header.iter().for_each(|forwarded| forwarded.write(&mut frame.ext));
         if self.send.has_unique_ids {
             frame = frame.with_ext(UNIQUE_IDS, true);
+        }
+        if let Some(layout) = self.send.layout {
+            frame = frame.with_ext(LAYOUT, layout);
         }
         self.send.repeat.iter().for_each(|repeat| repeat.write(&mut frame.ext));
         frame

@@ -1,7 +1,8 @@
 //! Chooses the broker set and the queue of a message. Pure.
 
 use crate::peers::topology::BrokerSet;
-use proto::grpc::incoming::shard;
+use catalog::declaration::Declaration;
+use catalog::declaration::layout::{self, Layout};
 
 /// Lets the master choose.
 const ANY_QUEUE: i32 = -1;
@@ -12,17 +13,16 @@ pub struct Place<'a> {
     pub queue_id: i32,
 }
 
-/// The one place of a message group or a lite topic. The SDKs hash these in different ways, so the server does it for
-/// all. `None` if no set has a queue to write to.
+/// The one place of a message group or a lite topic. `None` if no set has a queue to write to.
 pub fn of_group<'a>(sets: &'a [BrokerSet], key: &str) -> Option<Place<'a>> {
-    let mut queue = shard(key, sets.iter().map(|set| set.write_queues as usize).sum());
-    for set in sets {
-        match queue.checked_sub(set.write_queues as usize) {
-            Some(behind) => queue = behind,
-            None => return Some(Place { set: &set.name, queue_id: queue as i32 }),
-        }
-    }
-    None
+    let (set, queue_id) = layout::place(sets.iter().map(|set| (&*set.name, set.write_queues)), key)?;
+    Some(Place { set, queue_id })
+}
+
+/// The layout that places a message group. `None` unless the topic is FIFO, and all its sets follow the declaration.
+pub fn layout_of<'a>(declaration: &'a Declaration, sets: &[BrokerSet], topic: &str, key: &str) -> Option<&'a Layout> {
+    let topic = declaration.topic(topic).filter(|_| sets.iter().all(|set| declaration.has_joined(&set.name)))?;
+    declaration.layout_for(topic, key)
 }
 
 /// The places to try for another message, one after another. The first is in `chosen`, or else in the set that the

@@ -6,11 +6,12 @@ use super::operation::Append;
 use super::placement::{self, Place};
 use super::session::Session;
 use super::status::{self, internal};
-use crate::peers::topology::BrokerSet;
+use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
+use catalog::declaration::layout::Layout;
 use messaging::config::Config;
 use messaging::produce::{self, Accepted, CommitOrRollback, SendRequest, TransactionEnd};
-use node::clock::wall_ms;
+use node::clock::{monotonic_ms, wall_ms};
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
 use proto::code::request;
@@ -21,12 +22,16 @@ use proto::grpc::v2::{self, Code, MessageType, SendResultEntry, Status, Transact
 use proto::header::RecallMessageRequest;
 use proto::message::{parse_offset_message_id, sys_flag};
 use proto::timer::RecallHandle;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// For so long a set without a master still gets the repeats of its messages, where they are to be stored once. An SDK
 /// has used up its attempts by then.
 const REPEATS_END: Millis = 10_000;
+/// For so long a send waits until its message group has moved to another queue. That mostly takes milliseconds.
+const LONGEST_MOVE: Millis = 2_500;
+const MOVE_PAUSE: Duration = Duration::from_millis(10);
 /// Has a hash of the client's id. Producers with one MAC address and process id make equal message ids, and the message
 /// of one is no repeat of the other's.
 const PRODUCER: &str = "BATON_PRODUCER";
@@ -39,11 +44,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     }
     let session = arrival.admit(request::SEND_MESSAGE_V2, &[Check::publish(topic)]).await?;
     let cluster = &session.cluster;
-    let has_group = |system: &v2::SystemProperties| system.message_group.is_some() || system.lite_topic.is_some();
-    let sets = match request.messages.iter().flat_map(|message| &message.system_properties).any(has_group) {
-        true => cluster.sets_for_groups(topic).await?,
-        false => cluster.sets(topic).await?,
-    };
+    let sets = cluster.sets(topic).await?;
     let arrived: usize = request.messages.iter().map(|it| it.body.len()).sum();
     let only_type = cluster.message_type(topic, &sets).await?;
     let mut messages = checked(&cluster.broker().live(), topic, only_type, request.messages)?;
@@ -59,7 +60,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     let mut entries = Vec::with_capacity(messages.len());
     for batch in messages.chunk_by(is_one_append) {
         match append(&session, topic, &sets, batch, &arrival).await {
-            Ok((set, appended)) => entries.extend(batch.iter().zip(0..).map(|it| entry(set, &appended, it))),
+            Ok((set, appended)) => entries.extend(batch.iter().zip(0..).map(|it| entry(&set, &appended, it))),
             // No later message may overtake these.
             Err(status) => {
                 let refused = SendResultEntry { status: Some(status), ..Default::default() };
@@ -98,22 +99,62 @@ fn is_one_append(one: &Incoming, next: &Incoming) -> bool {
     may_be_batched && one.kind == next.kind && one.sharding_key == next.sharding_key
 }
 
-/// Stores messages that go together. Those without a group go on to the next set if one refuses them.
-async fn append<'a>(
+/// Stores messages that go together, and returns their set. A message group waits while its queue changes.
+async fn append(
     session: &Session,
     topic: &str,
-    sets: &'a [BrokerSet],
+    sets: &Sets,
     messages: &[Incoming],
     arrival: &Arrival,
-) -> Result<(&'a str, Accepted), Status> {
-    let (first, relayed) = (&messages[0], arrival.relayed());
-    let places = match &first.sharding_key {
-        Some(key) => Vec::from_iter(placement::of_group(sets, key)),
-        None => places_without_group(session, topic, sets, &first.id, relayed),
+) -> Result<(String, Accepted), Status> {
+    let first = &messages[0];
+    let Some(key) = &first.sharding_key else {
+        let places = places_without_group(session, topic, sets, &first.id, arrival.relayed());
+        return append_at(session, topic, places, None, messages, arrival).await;
     };
+    let (mut sets, until) = (sets.clone(), monotonic_ms() + LONGEST_MOVE);
+    loop {
+        let settings = Arc::clone(&session.cluster.broker().catalog.settings());
+        let layout = placement::layout_of(&settings.declaration, &sets, topic, key);
+        let place = match layout {
+            Some(layout) => layout.place(key).map(|(set, queue_id)| Place { set, queue_id }),
+            None => placement::of_group(&sets, key),
+        };
+        // A set may be in the declaration a moment before it is in the route.
+        let has_no_address = |place: Place<'_>| sets.iter().all(|set| set.name != place.set || set.replicas.is_empty());
+        let refusal = match place {
+            Some(place) if has_no_address(place) => format!("broker set {} cannot be reached", place.set),
+            _ => match append_at(session, topic, Vec::from_iter(place), layout, messages, arrival).await {
+                Err(refusal) if refusal.code() == Code::PreconditionFailed => refusal.message,
+                outcome => return outcome,
+            },
+        };
+        if monotonic_ms() >= until {
+            return Err(internal(refusal));
+        }
+        tokio::time::sleep(MOVE_PAUSE).await;
+        sets = session.cluster.sets(topic).await?;
+    }
+}
+
+/// Goes on to the next place if a set refuses the messages.
+async fn append_at(
+    session: &Session,
+    topic: &str,
+    places: Vec<Place<'_>>,
+    layout: Option<&Layout>,
+    messages: &[Incoming],
+    arrival: &Arrival,
+) -> Result<(String, Accepted), Status> {
+    let (first, relayed) = (&messages[0], arrival.relayed());
+    let layout = layout.map(|layout| layout.number);
     let repeat = relayed.repeat_age.map(|age| Repeat { age, ..Repeat::default() });
-    let send =
-        SendRequest { has_unique_ids: arrival.abilities().makes_ids_per_call, repeat, ..as_one_send(topic, messages)? };
+    let send = SendRequest {
+        has_unique_ids: arrival.abilities().makes_ids_per_call,
+        layout,
+        repeat,
+        ..as_one_send(topic, messages)?
+    };
     let mut operation = Append { send, forward_header: None };
     let mut first_refusal = None;
     for Place { set, queue_id } in places {
@@ -132,7 +173,7 @@ async fn append<'a>(
                 trouble.set = None;
                 // Without an answer the proxy repeats the call at the next master, of which it is about to hear.
                 let Some(appended) = appended else { return std::future::pending().await };
-                return Ok((set, appended));
+                return Ok((set.to_owned(), appended));
             }
             Err(refusal) => refusal,
         };
@@ -180,7 +221,7 @@ fn places_without_group<'a>(
         None => broker.live().deduplicate_sends,
     };
     if is_stored_once {
-        let is_given_up = |set: &BrokerSet| set.absent_for.is_some_and(|time| time > REPEATS_END);
+        let is_given_up = |set: &BrokerSet| cluster.masterless_for(set) > REPEATS_END || set.replicas.is_empty();
         return placement::in_turn(sets, id, None, is_given_up).into_iter().take(1).collect();
     }
     let chosen = session.chooses_sets.load(Ordering::Relaxed).then(|| cluster.own_set());

@@ -17,12 +17,14 @@ use messaging::Broker;
 use messaging::config::Config;
 use node::remoting::{CallError, Client, ClientConnection};
 use proto::MASTER_ID;
+use proto::body::SetState;
 use proto::code::{request, response};
 use proto::header::{
     BrokerHeartbeatRequest, CheckReplicaRequest, RegisterBrokerRequest, RegisterBrokerResponse, UnregisterBrokerRequest,
 };
 use proto::network::ADDRESS_BY_NETWORK;
 use proto::remoting::Frame;
+use proto::topic::perm;
 use requests::{LARGEST, Requests, requests};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -269,6 +271,8 @@ fn registration(server: &Server) -> Option<Requests> {
         let role = broker.role.borrow();
         match role.role {
             Role::Unassigned => return None,
+            // It may lack users, and have topics that were deleted while it was down.
+            Role::Master if broker.has_declaration() && !broker.catalog.is_current() => return None,
             Role::Master => MASTER_ID,
             // A nameserver lists an address once. It would drop the owner of this one, which may be the master.
             Role::Slave { .. } if server.presence.is_address_taken.load(Ordering::Relaxed) => return None,
@@ -289,7 +293,10 @@ fn registration(server: &Server) -> Option<Requests> {
         zone_name: config.broker_zone.clone(),
     };
     let settings = broker.catalog.settings();
-    let (mut topics, broker_permission) = (settings.topics.configs(), broker.live().broker_permission);
+    let (mut topics, mut broker_permission) = (settings.topics.configs(), broker.live().broker_permission);
+    if settings.declaration.state(&config.broker_name) >= Some(SetState::Retiring) {
+        broker_permission &= !perm::WRITE;
+    }
     for topic in topics.values_mut() {
         // A route shows what the broker itself permits (`brokerPermission`).
         topic.perm &= broker_permission | !6;

@@ -1,51 +1,35 @@
-//! Which broker sets have a topic, and where their replicas are. That comes from the nameservers, and outlasts them.
-//! Begin with [`Topology::sets`]. [`view`] has the rules, and [`follow`] keeps views current that no client asks for.
+//! Which broker sets have a topic, and where their replicas are. Begin with [`Topology::sets`].
+//!
+//! The cluster's declaration says which sets there are. The nameservers add their addresses, and the sets that it does
+//! not cover. [`sets`] has the rule.
 
-pub(crate) mod follow;
-mod view;
+mod sets;
 
-pub use view::{BrokerSet, Sets};
+pub use sets::{BrokerSet, Sets};
 
-use crate::server::Server;
-use crate::wire::{Handled, header, json};
+use super::nameservers::Nameservers;
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, Shared, join_all};
-use ha::Role;
+use futures_util::future::{BoxFuture, Shared};
 use messaging::Broker;
 use node::clock::monotonic_ms;
-use node::remoting::{Connection, Reply};
+use node::remoting::Client;
 use parking_lot::Mutex;
 use proto::Millis;
-use proto::code::{request, response};
-use proto::header::GetTopicConfigRequest;
-use proto::remoting::Frame;
+use proto::body::DataVersion;
+use sets::Replicas;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use view::{QueueCounts, View};
 
-/// How long a replica that has left stays in routes. For an SDK each change of the list means a new connection.
-const REPLICA_REMEMBERED: Millis = 600_000;
-/// Topics whose sets are kept.
+/// After this time a route is asked for again, while its callers go on.
+const FRESH: Millis = 1_000;
+/// The same if it lacks a set or a master, which may be about to register.
+const FRESH_IF_LACKING: Millis = 100;
+/// A caller waits for the nameservers if its route is older, but not for long.
+const OUTDATED: Millis = 3_000;
+const LONGEST_WAIT: Duration = Duration::from_millis(200);
+/// Topics whose routes are kept.
 const MOST_TOPICS: usize = 20_000;
-/// So many other brokers are asked what they remember of a topic, and each has so long to answer.
-const PEERS_ASKED: usize = 4;
-const PEER_TIMEOUT: Duration = Duration::from_millis(300);
-
-/// How current the sets of a topic have to be.
-#[derive(Clone, Copy)]
-pub struct Freshness {
-    /// An older view is checked first.
-    oldest: Millis,
-    /// After this wait for the nameservers the caller goes on with the older view.
-    longest_wait: Duration,
-}
-
-impl Freshness {
-    pub const USUAL: Freshness = Freshness { oldest: 3_000, longest_wait: Duration::from_millis(200) };
-    /// For choosing the queue of a message group.
-    pub const ORDERED: Freshness = Freshness { oldest: 1_000, longest_wait: Duration::from_millis(500) };
-}
 
 /// Why a topic has no sets.
 #[derive(Clone, Copy, Debug)]
@@ -54,191 +38,108 @@ pub enum NoSets {
     NoNameserver,
 }
 
-type Check = Shared<BoxFuture<'static, Result<Sets, NoSets>>>;
-
-#[derive(Default)]
 pub struct Topology {
-    views: Mutex<BTreeMap<String, View>>,
-    /// The checks that are under way. All who need one for a topic wait for the same.
-    checks: Mutex<BTreeMap<String, Check>>,
-    /// The topics to which this broker has sent message groups.
-    ordered_topics: Mutex<BTreeSet<String>>,
-    replicas: Mutex<BTreeMap<String, Registered>>,
+    nameservers: Nameservers,
+    routes: Mutex<BTreeMap<String, Route>>,
+    /// The questions that are under way. All who need one for a topic wait for the same.
+    questions: Mutex<BTreeMap<String, Shared<BoxFuture<'static, bool>>>>,
+    replicas: Mutex<Replicas>,
 }
 
-/// A replica, by its address.
-struct Registered {
-    set: String,
-    last_seen: Millis,
+struct Route {
+    routed: Vec<BrokerSet>,
+    asked_at: Millis,
+    is_answered: bool,
+    /// With the versions of the declaration and of the own topics from which they were made.
+    sets: Option<(Sets, [DataVersion; 2])>,
 }
 
 impl Topology {
-    pub async fn sets(server: &Arc<Server>, topic: &str, freshness: Freshness) -> Result<Sets, NoSets> {
-        let Some(view) = server.topology.view(topic) else { return check(server, topic).await };
-        let now = monotonic_ms();
-        let trusted_until = view.trusted_until(own_queues(&server.broker, topic), freshness.oldest);
-        let is_trusted = now < trusted_until;
-        // The check begins early, so that the calls of a busy topic never wait for it.
-        if is_trusted && 4 * (trusted_until - now) > trusted_until - view.checked_at {
-            return Ok(view.sets);
+    pub fn new(client: Client) -> Arc<Topology> {
+        let (routes, questions, replicas) = Default::default();
+        Arc::new(Topology { nameservers: Nameservers::new(client), routes, questions, replicas })
+    }
+
+    pub async fn sets(self: &Arc<Self>, broker: &Broker, topic: &str) -> Result<Sets, NoSets> {
+        let Some((sets, age, is_answered)) = self.known(broker, topic) else {
+            return self.newest_sets(broker, topic).await;
+        };
+        if age >= OUTDATED && is_answered {
+            return self.newest_sets(broker, topic).await;
         }
-        let checked = check(server, topic);
-        if is_trusted || !view.is_answered {
-            return Ok(view.sets);
+        if age >= if sets.iter().all(|set| set.master.is_some()) { FRESH } else { FRESH_IF_LACKING } {
+            drop(self.ask(broker, topic));
         }
-        tokio::time::timeout(freshness.longest_wait, checked).await.unwrap_or(Ok(view.sets))
+        Ok(sets)
     }
 
     /// For a client's route, which it keeps for half a minute.
-    pub async fn newest_sets(server: &Arc<Server>, topic: &str) -> Result<Sets, NoSets> {
-        let known = server.topology.view(topic);
-        let checked = check(server, topic);
-        let Some(view) = known else { return checked.await };
-        tokio::time::timeout(Freshness::USUAL.longest_wait, checked).await.unwrap_or(Ok(view.sets))
-    }
-
-    /// Has the topic followed from now on, also if its type does not tell that it has message groups.
-    pub fn has_message_groups(&self, topic: &str) {
-        let mut topics = self.ordered_topics.lock();
-        if !topics.contains(topic) && topics.len() < MOST_TOPICS {
-            topics.insert(topic.to_owned());
-        }
+    pub async fn newest_sets(self: &Arc<Self>, broker: &Broker, topic: &str) -> Result<Sets, NoSets> {
+        let question = self.ask(broker, topic);
+        let is_answered = match self.known(broker, topic) {
+            Some(_) => tokio::time::timeout(LONGEST_WAIT, question).await.unwrap_or(false),
+            None => question.await,
+        };
+        let missing = if is_answered { NoSets::TopicMissing } else { NoSets::NoNameserver };
+        self.known(broker, topic).map(|(sets, ..)| sets).ok_or(missing)
     }
 
     /// The addresses of a set's replicas, also of those that have lately left.
     pub fn addresses(&self, set: &BrokerSet) -> BTreeSet<String> {
-        let replicas = self.replicas.lock();
-        let remembered = replicas.iter().filter(|(_, replica)| replica.set == set.name).map(|(address, _)| address);
-        remembered.chain(&set.replicas).cloned().collect()
+        self.replicas.lock().of(&set.name).chain(&set.replicas).cloned().collect()
     }
 
     pub fn all_addresses(&self) -> BTreeSet<String> {
-        self.replicas.lock().keys().cloned().collect()
+        self.replicas.lock().all().cloned().collect()
     }
 
-    fn view(&self, topic: &str) -> Option<View> {
-        self.views.lock().get(topic).cloned()
-    }
-
-    fn keep(&self, topic: &str, view: Option<View>) -> Result<Sets, NoSets> {
-        let mut views = self.views.lock();
-        let Some(view) = view else {
-            views.remove(topic);
-            self.ordered_topics.lock().remove(topic);
-            return Err(NoSets::TopicMissing);
-        };
-        if views.len() >= MOST_TOPICS && !views.contains_key(topic) {
-            views.pop_first();
+    /// The sets of a topic that has some, the age of their route, and whether the last question was answered.
+    fn known(&self, broker: &Broker, topic: &str) -> Option<(Sets, Millis, bool)> {
+        let settings = broker.catalog.settings();
+        let versions = [settings.declaration.version, settings.topics.version];
+        let mut routes = self.routes.lock();
+        let route = routes.get_mut(topic)?;
+        if route.sets.as_ref().is_none_or(|(_, made_from)| *made_from != versions) {
+            let own = sets::own(broker, &settings, topic);
+            let sets = sets::of_topic(&settings.declaration, topic, &route.routed, own, &self.replicas.lock());
+            route.sets = Some((sets, versions));
         }
-        let sets = view.sets.clone();
-        views.insert(topic.to_owned(), view);
-        Ok(sets)
+        let (sets, _) = route.sets.as_ref().filter(|(sets, _)| !sets.is_empty())?;
+        Some((sets.clone(), monotonic_ms().saturating_sub(route.asked_at), route.is_answered))
     }
 
-    fn remember_replicas(&self, now: Millis, routed: &[BrokerSet]) {
-        let mut replicas = self.replicas.lock();
-        for set in routed {
-            for address in &set.replicas {
-                replicas.insert(address.clone(), Registered { set: set.name.clone(), last_seen: now });
-            }
+    /// Asks the nameservers unless that is under way. It goes on if nobody waits. Returns whether one has answered.
+    fn ask(self: &Arc<Self>, broker: &Broker, topic: &str) -> Shared<BoxFuture<'static, bool>> {
+        let mut questions = self.questions.lock();
+        if let Some(under_way) = questions.get(topic) {
+            return under_way.clone();
         }
-        replicas.retain(|_, replica| now < replica.last_seen + REPLICA_REMEMBERED);
+        let (topology, name, nameservers) = (self.clone(), topic.to_owned(), broker.live().nameservers());
+        let task = node::task::spawn(async move {
+            let answer = topology.nameservers.route(&nameservers, &name).await;
+            let is_answered = answer.is_ok();
+            topology.keep(&name, answer.ok().map(|route| route.map(sets::of_route).unwrap_or_default()));
+            topology.questions.lock().remove(&name);
+            is_answered
+        });
+        let question = task.map(|ended| ended.unwrap_or(false)).boxed().shared();
+        questions.insert(topic.to_owned(), question.clone());
+        question
     }
-}
 
-/// Begins a check of a topic's view unless one is under way. It goes on if nobody waits for it.
-fn check(server: &Arc<Server>, topic: &str) -> Check {
-    let mut checks = server.topology.checks.lock();
-    if let Some(under_way) = checks.get(topic) {
-        return under_way.clone();
-    }
-    let (asking, name) = (server.clone(), topic.to_owned());
-    let task = node::task::spawn(async move {
-        let sets = ask_nameservers(&asking, &name).await;
-        asking.topology.checks.lock().remove(&name);
-        sets
-    });
-    let check = task.map(|ended| ended.unwrap_or(Err(NoSets::NoNameserver))).boxed().shared();
-    checks.insert(topic.to_owned(), check.clone());
-    check
-}
-
-async fn ask_nameservers(server: &Server, topic: &str) -> Result<Sets, NoSets> {
-    let Server { broker, topology, .. } = server;
-    let config = broker.live().clone();
-    let own = own_set(broker, topic);
-    if config.nameservers().is_empty() {
-        let before = topology.view(topic);
-        return topology.keep(topic, View::after_check(monotonic_ms(), before.as_ref(), Vec::new(), &[], own.as_ref()));
-    }
-    let route = server.routes.route(&config, topic).await;
-    let before = topology.view(topic);
-    if let (Err(_), Some(before)) = (&route, &before) {
-        return topology.keep(topic, Some(before.unanswered(monotonic_ms(), own_queues(broker, topic))));
-    }
-    let is_answered = route.is_ok();
-    let routed = route.ok().flatten().map(view::sets_of).unwrap_or_default();
-    let mut remembered = before.as_ref().map(|view| view.remembered(monotonic_ms())).unwrap_or_default();
-    if remembered.is_empty() && (own.is_some() || !routed.is_empty()) {
-        remembered = ask_peers(server, topic, &routed).await;
-        if remembered.is_empty() && !is_answered {
-            return Err(NoSets::NoNameserver);
+    /// Without an answer the last route stays.
+    fn keep(&self, topic: &str, answer: Option<Vec<BrokerSet>>) {
+        let (mut routes, now) = (self.routes.lock(), monotonic_ms());
+        self.replicas.lock().note(now, answer.as_deref().unwrap_or_default());
+        let (last, is_answered) = (routes.remove(topic), answer.is_some());
+        let routed = answer.or(last.map(|route| route.routed)).unwrap_or_default();
+        // A client may ask for any name.
+        if routes.len() >= MOST_TOPICS {
+            routes.retain(|_, route| !route.routed.is_empty() && now < route.asked_at + OUTDATED);
         }
-        remembered.extend(own.clone());
+        if routes.len() >= MOST_TOPICS {
+            routes.pop_first();
+        }
+        routes.insert(topic.to_owned(), Route { routed, asked_at: now, is_answered, sets: None });
     }
-    if own.is_none() && broker.catalog.is_current() {
-        remembered.retain(|set| set.name != config.broker_name);
-    }
-    let now = monotonic_ms();
-    topology.remember_replicas(now, &routed);
-    let kept = topology.keep(topic, View::after_check(now, before.as_ref(), routed, &remembered, own.as_ref()));
-    kept.map_err(|why| if is_answered { why } else { NoSets::NoNameserver })
-}
-
-/// What other brokers remember. A broker that has just started would not know of a set that has just left.
-async fn ask_peers(server: &Server, topic: &str, routed: &[BrokerSet]) -> Vec<BrokerSet> {
-    let broker = &server.broker;
-    let own_master = match &broker.role.borrow().role {
-        Role::Slave { master } => Some(master.address.clone()),
-        Role::Master | Role::Unassigned => None,
-    };
-    let others = routed.iter().flat_map(|set| &set.replicas).filter(|address| Some(*address) != own_master.as_ref());
-    let peers = own_master.iter().chain(others).filter(|address| **address != broker.address).take(PEERS_ASKED);
-    let ask = async |address: &String| -> Option<Vec<BrokerSet>> {
-        let answer = ask_about(server, address, request::BATON_TOPIC_SETS, topic).await?;
-        proto::json::from_slice(&answer.body).ok().filter(|_| answer.code == response::SUCCESS)
-    };
-    join_all(peers.map(ask).collect::<Vec<_>>()).await.into_iter().flatten().flatten().collect()
-}
-
-async fn ask_about(server: &Server, address: &str, code: i32, topic: &str) -> Option<Frame> {
-    let question = Frame::request(code).with_header(&GetTopicConfigRequest { topic: topic.to_owned() });
-    tokio::time::timeout(PEER_TIMEOUT, server.client.call(address, question, PEER_TIMEOUT)).await.ok()?.ok()
-}
-
-/// BATON_TOPIC_SETS (31042).
-pub(crate) fn tell_peer(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
-    let request: GetTopicConfigRequest = header(&command)?;
-    let view = server.topology.view(&request.topic);
-    Ok(Reply::Now(json(&view.map(|view| view.remembered(monotonic_ms())).unwrap_or_default())))
-}
-
-fn own_queues(broker: &Broker, topic: &str) -> Option<QueueCounts> {
-    let settings = broker.catalog.settings();
-    let config = settings.topics.config(topic)?;
-    let permission = config.perm & broker.live().broker_permission;
-    Some(view::permitted(permission, [config.read_queue_nums, config.write_queue_nums]))
-}
-
-/// This replica stands for its master, to which it forwards.
-fn own_set(broker: &Broker, topic: &str) -> Option<BrokerSet> {
-    let [read_queues, write_queues] = own_queues(broker, topic)?;
-    Some(BrokerSet {
-        name: broker.config.broker_name.clone(),
-        read_queues,
-        write_queues,
-        master: Some(broker.address.clone()),
-        replicas: vec![broker.address.clone()],
-        absent_for: None,
-    })
 }

@@ -4,6 +4,7 @@
 use super::clients::asker;
 use super::topics::only_on_master;
 use super::work::{after, long_work};
+use crate::peers::topology::Sets;
 use crate::server::Server;
 use crate::wire::{Handled, body, json, later, refuse, success};
 use catalog::{Catalog, Change};
@@ -29,22 +30,35 @@ const LONGEST_LIST: usize = 32 << 20;
 /// Answers without assignments if the topic or the group is not known. The client then keeps its queues.
 pub(super) fn query(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let request: QueryAssignmentRequest = body(&command)?;
-    let (broker, routes, asker) = (server.broker.clone(), server.routes.clone(), asker(connection, &command));
+    let (broker, topology, asker) = (server.broker.clone(), server.topology.clone(), asker(connection, &command));
     later(async move {
-        let Some(all) = routes.queues(&broker, &request.topic).await else {
+        let Ok(all) = topology.sets(&broker, &request.topic).await else {
             return Ok(json(&QueryAssignmentResponse { message_queue_assignments: None }));
         };
-        let (working, bytes) = (broker.clone(), all.list_bytes(&request.topic));
+        let (working, bytes) = (broker.clone(), list_bytes(&all, &request.topic));
         if bytes > LONGEST_LIST {
             let why = "the topic has too many queues to assign: see `mqadmin topicRoute`";
             return Err(refuse(response::SYSTEM_ERROR, why));
         }
         let answer = move || {
-            let message_queue_assignments = assigned(&working, &asker, &request, &all.list(&request.topic));
+            let message_queue_assignments = assigned(&working, &asker, &request, &list(&all, &request.topic));
             Ok(json(&QueryAssignmentResponse { message_queue_assignments }))
         };
         if bytes <= SHORT_LIST { answer() } else { long_work(&broker, LongWork::Statistics, answer).await }
     })
+}
+
+/// About how many bytes [`list`] takes.
+fn list_bytes(sets: &Sets, topic: &str) -> usize {
+    let each = size_of::<MessageQueue>() + topic.len();
+    sets.iter().map(|set| set.read_queues as usize * (each + set.name.len())).fold(0, usize::saturating_add)
+}
+
+/// A set that is away keeps its queues, but no client could read them.
+fn list(sets: &Sets, topic: &str) -> BTreeSet<MessageQueue> {
+    let queue = |set: &str, queue_id| MessageQueue { broker_name: set.to_owned(), queue_id, topic: topic.to_owned() };
+    let present = sets.iter().filter(|set| set.is_routed);
+    present.flat_map(|set| (0..set.read_queues).map(move |id| queue(&set.name, id))).collect()
 }
 
 /// `asker` is the address of the client.

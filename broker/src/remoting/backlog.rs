@@ -1,11 +1,16 @@
 //! Handles BATON_BACKLOG (31023): lists all messages that would never be consumed if this set were stopped now.
+//! BATON_MOVE_DEAD_LETTERS (31032) makes them fewer.
 
-use crate::wire::{HandledNow, json, refusal};
+use crate::wire::{Handled, HandledNow, json, later, refusal, refuse, success};
 use messaging::{Broker, Mastership};
 use proto::body::{Backlog, BacklogKind, BacklogPart};
+use proto::code::response;
 use proto::remoting::Frame;
-use proto::topic::{RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, is_brokers_group, is_system_topic, split_key};
+use proto::topic::{
+    DEAD_LETTER_GROUP, RETRY_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, is_brokers_group, is_system_topic, split_key,
+};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
     let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
@@ -16,6 +21,14 @@ pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
     parts.extend(waiting(broker, &mastership));
     parts.retain(|part| part.messages > 0);
     Ok(json(&Backlog { log_end, is_complete, parts }))
+}
+
+pub(super) fn move_dead_letters(broker: &Arc<Broker>, _: &Frame) -> Handled {
+    let broker = broker.clone();
+    later(async move {
+        let moved = messaging::waiting::send_dead_letters_away(&broker).await;
+        moved.map(|()| success()).map_err(|why| refuse(response::SYSTEM_ERROR, format!("dead letters stay: {why}")))
+    })
 }
 
 fn part(kind: BacklogKind, topic: &str, messages: i64) -> BacklogPart {
@@ -44,7 +57,10 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
             None if is_retried_by_a_group(broker, topic) => {
                 parts.push(part(BacklogKind::Lag, topic, behind(&BTreeMap::new())));
             }
-            None => parts.push(part(BacklogKind::Unread, topic, behind(&BTreeMap::new()))),
+            None => {
+                let moved = broker.catalog.offsets_of(DEAD_LETTER_GROUP, topic);
+                parts.push(part(BacklogKind::Unread, topic, behind(&moved)));
+            }
             Some(groups) => parts.extend(groups.iter().map(|group| BacklogPart {
                 group: (*group).to_owned(),
                 ..part(BacklogKind::Lag, topic, behind(&broker.catalog.offsets_of(group, topic)))

@@ -11,7 +11,7 @@ use catalog::{Change, groups, topics};
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
 use messaging::consume::{begin_in_missing_topics, check_expression_type};
 use messaging::filter::{SqlFilter, is_tag};
-use messaging::settings::{as_in_other_sets, may_create};
+use messaging::settings::may_create;
 use messaging::{Broker, CreationKind};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
@@ -72,23 +72,16 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
                 log_unknown_group(connection, &data.client_id, &consumer.group_name);
                 continue;
             };
-            let topic = consumer.subscription_data_set.first().map(|subscription| subscription.topic.clone());
-            match (consumer.consume_type == POPS, topic) {
-                // Only its topic leads to the settings that a new group has in other sets.
-                (true, None) if broker.catalog.settings().groups.get(&consumer.group_name).is_none() => {}
-                (pops, topic) => {
-                    let popped_topic = topic.filter(|_| pops);
-                    missing.extend(
-                        creates.into_iter().map(|change| Missing { change, popped_topic: popped_topic.clone() }),
-                    );
-                }
+            // A gRPC consumer names its group before it has subscribed to anything.
+            let is_early = consumer.consume_type == POPS && consumer.subscription_data_set.is_empty();
+            if !is_early || broker.catalog.settings().groups.get(&consumer.group_name).is_some() {
+                missing.extend(creates);
             }
             let registered = clients.register_consumer(consumer, connection.id, client.clone(), form);
             resend |= registered.lacks_subscriptions;
             changed.extend(registered.rebalance);
             if registered.difference.is_some() {
-                let change = Change::NoteGroup(consumer.group_name.clone(), GroupFact::FiltersDiffer);
-                missing.push(Missing { change, popped_topic: None });
+                missing.push(Change::NoteGroup(consumer.group_name.clone(), GroupFact::FiltersDiffer));
             }
             if registered.same_id.is_some() || registered.difference.is_some() {
                 conflicts.push((&consumer.group_name, registered.same_id, registered.difference));
@@ -126,22 +119,8 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
     })
 }
 
-/// What the settings lack for a consumer: its group, its retry topic, or that it differs from the other members.
-struct Missing {
-    change: Change,
-    /// One of its topics, if the consumer pops.
-    popped_topic: Option<String>,
-}
-
-async fn create(broker: Arc<Broker>, missing: Vec<Missing>, answer: Frame) -> Frame {
-    let mut changes = Vec::with_capacity(missing.len());
-    for Missing { change, popped_topic } in missing {
-        changes.push(match popped_topic {
-            Some(topic) => as_in_other_sets(&broker, change, &topic).await,
-            None => change,
-        });
-    }
-    broker.change(changes).await.map_or_else(refusal, |_| answer)
+async fn create(broker: Arc<Broker>, missing: Vec<Change>, answer: Frame) -> Frame {
+    broker.change(missing).await.map_or_else(refusal, |_| answer)
 }
 
 /// What a heartbeat says of consumer groups, once for each. All other clients wait while these are registered.

@@ -6,12 +6,12 @@ use super::lite_topics::resolve_parent;
 use super::progress::keep_offsets;
 use super::topics::{
     MOST_QUEUES, changed, changes_of_list, check_attributes, only_on_master, page, queue, queues_from, settings_of,
+    unless_checked,
 };
-use super::work::after;
-use crate::peers::other_brokers::WITHOUT_NEW;
+use super::work::declared;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use catalog::attributes::check_group;
-use catalog::{Catalog, Change};
+use catalog::{Change, Settings};
 use messaging::settings::existing_group;
 use messaging::{Broker, group_missing};
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
@@ -33,19 +33,19 @@ const LARGEST_GROUP: usize = 64 << 10;
 const SHORTEST_ROW: usize = 110;
 
 pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let checked = only_on_master(broker).and_then(|()| body(command)).and_then(|group| change(&broker.catalog, group));
-    after(broker, vec![checked?], success())
+    only_on_master(broker)?;
+    let group: SubscriptionGroupConfig = body(command)?;
+    declared(broker, move |_, settings| Ok(change(settings, group.clone())?.into()), success())
 }
 
-fn change(catalog: &Catalog, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
+fn change(settings: &Settings, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
     validate_group(&group.group_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if group.retry_queue_nums > MOST_QUEUES {
         let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
-    let settings = catalog.settings();
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
-    let attributes = changed(current, &group.attributes)?;
+    let attributes = changed(settings, current, &group.attributes)?;
     check_attributes(&attributes)?;
     check_group(&attributes, current).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
     let group = SubscriptionGroupConfig { attributes, ..group };
@@ -68,8 +68,11 @@ struct GroupConfigList {
 
 pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
-    let list = body::<GroupConfigList>(command)?.group_config_list;
-    after(broker, changes_of_list(list, |it| it.group_name.clone(), |it| change(&broker.catalog, it))?, success())
+    let (list, wanted) = (body::<GroupConfigList>(command)?.group_config_list, unless_checked(command));
+    let decide = move |_: &Broker, settings: &Settings| {
+        wanted(changes_of_list(&list, |it| &it.group_name, |it| change(settings, it))?)
+    };
+    declared(broker, decide, success())
 }
 
 /// Deletes a group. With `cleanOffset` its offsets are deleted too.
@@ -83,7 +86,8 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let clean = request.clean_offset.unwrap_or(false);
     let broker = broker.clone();
     later(async move {
-        broker.change(vec![Change::RemoveGroup(request.group_name.clone())]).await.map_err(refusal)?;
+        let removal = |_: &Settings| Ok::<_, Frame>(Change::RemoveGroup(request.group_name.clone()).into());
+        broker.declare(removal).await.map_err(refusal)??;
         if !clean {
             return Ok(success());
         }
@@ -219,10 +223,6 @@ pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<C
 
 pub(super) fn topics(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicsByConsumerRequest = header(command)?;
-    let mut topics = broker.catalog.topics_of(&request.group);
-    if command.ext.contains_key(WITHOUT_NEW) {
-        topics.retain(|topic| !broker.is_new_group(topic, &request.group));
-    }
-    let topic_list = topics.into_iter().collect();
+    let topic_list = broker.catalog.topics_of(&request.group).into_iter().collect();
     Ok(json(&TopicList { broker_addr: None, topic_list }))
 }

@@ -3,11 +3,12 @@
 
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
-use crate::wire::{Handled, header, later, refuse, success};
+use crate::wire::{Handled, header, json, later, refuse, success};
 use ha::{Role, RoleState};
 use messaging::Broker;
 use messaging::config::Config;
 use node::remoting::{Connection, Reply};
+use proto::body::WITH_SETS;
 use proto::code::response;
 use proto::forward::LONGEST_ROLE_WATCH;
 use proto::header::{RelayHelloRequest, RelayHelloResponse, WatchRoleRequest, WatchRoleResponse};
@@ -16,6 +17,9 @@ use std::sync::Arc;
 
 pub(super) fn watch_role(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let known: WatchRoleRequest = header(command)?;
+    if command.ext.contains_key(WITH_SETS) {
+        return Ok(Reply::Now(json(&broker.catalog.settings().declaration.sets())));
+    }
     let broker = broker.clone();
     later(async move {
         let mut role = broker.role.clone();

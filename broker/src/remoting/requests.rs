@@ -2,12 +2,11 @@
 //! Begin with [`of`]. [`forwarding::treatment`] says which of them may be repeated, for slaves and proxies alike.
 
 use super::{
-    accounts, assignment, backlog, care, cleaning, clients, configuration, connections, deletions, groups, ha,
-    lite_topics, locks, progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated,
+    accounts, assignment, backlog, care, cleaning, clients, configuration, connections, declaration, deletions, groups,
+    ha, lite_topics, locks, progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated,
     unserved, users,
 };
 use crate::forward::{ClientRequest, Fallback, Forwarding};
-use crate::peers::topology;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, consume, produce};
 use messaging::{Broker, LongWork};
@@ -172,7 +171,6 @@ pub(crate) fn of(code: i32) -> RequestRow {
         DELETE_TOPIC_IN_BROKER => master(Connected(deletions::delete), PLAIN),
         BATON_UNDELETE_TOPIC => any(Connected(deletions::undelete)),
         GET_TOPIC_CONFIG => any(Now(topics::get)),
-        BATON_TOPIC_SETS => any(Connected(topology::tell_peer)),
         GET_ALL_TOPIC_CONFIG => any(Blocking(Tables, topics::all)),
         GET_SYSTEM_TOPIC_LIST_FROM_BROKER => any(Now(|it, _| topics::system(it))),
         GET_TOPIC_STATS_INFO => any(Blocking(Statistics, topics::stats)),
@@ -216,6 +214,9 @@ pub(crate) fn of(code: i32) -> RequestRow {
         BATON_TRUNCATED_MESSAGES => any(Blocking(Queries, truncated::messages)),
         BATON_SCRUB => any(Connected(care::scrub)),
         BATON_BACKLOG => any(Blocking(Statistics, backlog::list)),
+        BATON_MOVE_DEAD_LETTERS => any(Later(backlog::move_dead_letters)),
+        BATON_DECLARATION => any(Blocking(Tables, declaration::summary)),
+        BATON_DECLARE_SET => any(Later(declaration::set_state)),
         BATON_ARCHIVE_STATUS => any(Now(care::archive_status)),
         BATON_VERIFY_ARCHIVE => any(Now(care::verify_archive)),
         VIEW_BROKER_STATS_DATA => any(Now(statistics::view)),

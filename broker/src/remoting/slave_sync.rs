@@ -59,6 +59,10 @@ pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command:
 async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: SyncRequest) -> Frame {
     let broker = &server.broker;
     let deadline = Instant::now() + LONGEST_HOLD.min(Duration::from_millis(request.wait));
+    // A slave serves users as soon as it has tables, and these may have one that the cluster has deleted.
+    if tokio::time::timeout_at(deadline, broker.catalog.current()).await.is_err() {
+        return refuse(response::SERVICE_NOT_AVAILABLE, "this master has yet to read the cluster's declaration");
+    }
     let mut versions = broker.catalog.versions();
     let mut role = broker.role.clone();
     loop {

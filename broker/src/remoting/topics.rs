@@ -2,14 +2,17 @@
 //! GET_ALL_TOPIC_CONFIG (21), GET_TOPIC_STATS_INFO (202), QUERY_TOPIC_CONSUME_BY_WHO (300),
 //! GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305).
 
-use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
+use super::work::declared;
+use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
 use catalog::attributes::RESERVE_TIME;
-use catalog::{Change, attributes, topics};
-use messaging::settings::check_queues_stay_read;
+use catalog::declaration::propose::Reach;
+use catalog::topics::Repeats;
+use catalog::{Change, Settings, attributes, topics};
+use messaging::settings::{Declaring, check_order_stays, check_queues_stay_read};
 use messaging::{Broker, topic_missing};
 use proto::body::{
-    DataVersion, GroupList, MessageQueue, TopicConfig, TopicConfigSerializeWrapper, TopicList, TopicOffset,
-    TopicStatsTable,
+    CHECK_ONLY, DataVersion, GroupList, MessageQueue, ON_EVERY_SET, TopicConfig, TopicConfigSerializeWrapper,
+    TopicList, TopicOffset, TopicStatsTable,
 };
 use proto::code::response;
 use proto::header::{
@@ -33,31 +36,16 @@ pub(super) const MOST_QUEUES: i32 = 65_536;
 const MOST_ATTRIBUTES: usize = 4096;
 
 pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    put_all(broker, vec![Change::PutTopic(requested(broker, command)?)])
-}
-
-/// Changes all topics or none.
-fn put_all(broker: &Arc<Broker>, changes: Vec<Change>) -> Handled {
-    let broker = broker.clone();
-    later(async move {
-        broker.until_queues_are_complete().await;
-        for change in &changes {
-            if let Change::PutTopic(topic) = change {
-                let hides = |why| refuse(response::INVALID_PARAMETER, format!("topic {}: {why}", topic.topic_name));
-                check_queues_stay_read(&broker, topic).map_err(hides)?;
-            }
-        }
-        broker.change(changes).await.map(|_| success()).map_err(refusal)
-    })
-}
-
-fn requested(broker: &Broker, command: &Frame) -> Result<TopicConfig, Frame> {
     only_on_master(broker)?;
     let request: CreateTopicRequest = header(command)?;
-    let settings = broker.catalog.settings();
-    let current = settings.topics.config(&request.topic).map(|it| it.attributes.clone()).unwrap_or_default();
+    declared(broker, move |broker, settings| Ok(requested(broker, settings, request.clone())?.into()), success())
+}
+
+fn requested(broker: &Broker, settings: &Settings, request: CreateTopicRequest) -> Result<Change, Frame> {
+    let current = settings.attributes(&request.topic).cloned().unwrap_or_default();
     let changes = request.attributes.as_deref().unwrap_or("");
-    let attributes = topics::apply_attributes(&current, changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
+    let attributes = topics::apply_attributes(&current, changes, repeats(settings));
+    let attributes = attributes.map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
     let config = TopicConfig {
         attributes,
         order: request.order.unwrap_or(false),
@@ -69,7 +57,25 @@ fn requested(broker: &Broker, command: &Frame) -> Result<TopicConfig, Frame> {
         write_queue_nums: request.write_queue_nums,
     };
     validate(broker, &config, Some(&current))?;
-    Ok(config)
+    without_harm(broker, config)
+}
+
+fn without_harm(broker: &Broker, topic: TopicConfig) -> Result<Change, Frame> {
+    let checked = check_queues_stay_read(broker, &topic).and_then(|()| check_order_stays(broker, &topic));
+    checked.map_err(|why| refuse(response::INVALID_PARAMETER, format!("topic {}: {why}", topic.topic_name)))?;
+    Ok(Change::PutTopic(topic))
+}
+
+/// Tools send a change to each master, and the first one makes it for all.
+fn repeats(settings: &Settings) -> Repeats {
+    if settings.declaration.sets().len() > 1 { Repeats::Expected } else { Repeats::Refused }
+}
+
+/// The changes of a list, or none if the request is only to be checked.
+pub(super) fn unless_checked(command: &Frame) -> impl Fn(Vec<Change>) -> Result<Declaring, Frame> + use<> {
+    let is_check = command.ext.contains_key(CHECK_ONLY);
+    let reach = command.ext.get(ON_EVERY_SET).map(|it| if it == "true" { Reach::AllSets } else { Reach::ThisSet });
+    move |changes| if is_check { Err(success()) } else { Ok(Declaring::Changes(changes, reach)) }
 }
 
 /// The settings of a topic. A light queue has none, and counts as a topic with one queue.
@@ -134,17 +140,17 @@ pub(super) fn check_attributes(attributes: &BTreeMap<String, String>) -> Result<
 
 /// The changes for the entries of a list that no later one replaces, because each change copies the attributes that the
 /// broker has stored. A refusal names its entry.
-pub(super) fn changes_of_list<T>(
-    list: Vec<T>,
-    name: fn(&T) -> String,
+pub(super) fn changes_of_list<T: Clone>(
+    list: &[T],
+    name: fn(&T) -> &String,
     change: impl Fn(T) -> Result<Change, Frame>,
 ) -> Result<Vec<Change>, Frame> {
-    let last_of_each: BTreeMap<_, _> = list.into_iter().map(|it| (name(&it), it)).collect();
+    let last_of_each: BTreeMap<_, _> = list.iter().map(|it| (name(it), it)).collect();
     let naming = |name: &str, refusal: Frame| {
         let why = refusal.remark.as_deref().unwrap_or_default();
         refuse(refusal.code, format!("`{}` in the list: {why}", proto::printable(name)))
     };
-    last_of_each.into_iter().map(|(name, entry)| change(entry).map_err(|it| naming(&name, it))).collect()
+    last_of_each.into_iter().map(|(name, entry)| change(entry.clone()).map_err(|it| naming(name, it))).collect()
 }
 
 /// Body of UPDATE_AND_CREATE_TOPIC_LIST (18).
@@ -156,28 +162,33 @@ struct CreateTopicList {
 
 pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
-    let (list, settings) = (body::<CreateTopicList>(command)?.topic_config_list, broker.catalog.settings());
-    let change = |topic: TopicConfig| -> Result<Change, Frame> {
-        let current = settings.topics.config(&topic.topic_name).map(|it| &it.attributes);
-        let topic = TopicConfig { attributes: changed(current, &topic.attributes)?, ..topic };
+    let (list, wanted) = (body::<CreateTopicList>(command)?.topic_config_list, unless_checked(command));
+    let change = |broker: &Broker, settings: &Settings, topic: TopicConfig| -> Result<Change, Frame> {
+        let current = settings.attributes(&topic.topic_name);
+        let topic = TopicConfig { attributes: changed(settings, current, &topic.attributes)?, ..topic };
         let mut accepted = current.cloned().unwrap_or_default();
         // What was exported from RocketMQ has to load.
         if let Some(hours) = topic.attributes.get(RESERVE_TIME).filter(|hours| *hours != "-1") {
             accepted.insert(RESERVE_TIME.to_owned(), hours.clone());
         }
         validate(broker, &topic, Some(&accepted))?;
-        Ok(Change::PutTopic(topic))
+        without_harm(broker, topic)
     };
-    put_all(broker, changes_of_list(list, |it| it.topic_name.clone(), change)?)
+    let decide = move |broker: &Broker, settings: &Settings| {
+        wanted(changes_of_list(&list, |it| &it.topic_name, |it| change(broker, settings, it))?)
+    };
+    declared(broker, decide, success())
 }
 
 /// The attributes of a topic or group after the changes in a list or in a group's settings.
 pub(super) fn changed(
+    settings: &Settings,
     current: Option<&BTreeMap<String, String>>,
     changes: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, Frame> {
     let none = BTreeMap::new();
-    topics::apply_signed(current.unwrap_or(&none), changes).map_err(|why| refuse(response::SYSTEM_ERROR, why))
+    topics::apply_signed(current.unwrap_or(&none), changes, repeats(settings))
+        .map_err(|why| refuse(response::SYSTEM_ERROR, why))
 }
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {

@@ -1,6 +1,6 @@
 //! Handles requests about users and policies: AUTH_CREATE_USER (3001) to AUTH_LIST_ACL (3010).
 
-use super::work::after;
+use super::work::declared;
 use crate::forward::call_master;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refuse, success};
@@ -29,10 +29,13 @@ fn caller(broker: &Broker, command: &Frame) -> Result<Option<Arc<User>>, Frame> 
 pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let change = requested(command)?;
     keep_initial_users(&broker.config, &change)?;
-    let caller = caller(broker, command)?;
-    broker.catalog.settings().directory.check(&change, caller.as_deref()).map_err(refused)?;
-    check_old_password(broker, &change)?;
-    after(broker, vec![catalog::Change::Directory(change)], success().with_ext(KNOWS_OLD_PASSWORDS, true))
+    let command = command.clone();
+    let decide = move |broker: &Broker, settings: &catalog::Settings| {
+        settings.directory.check(&change, caller(broker, &command)?.as_deref()).map_err(refused)?;
+        check_old_password(broker, &change)?;
+        Ok(catalog::Change::Directory(change.clone()).into())
+    };
+    declared(broker, decide, success().with_ext(KNOWS_OLD_PASSWORDS, true))
 }
 
 /// Refuses an old password that would not stay.

@@ -1,8 +1,9 @@
 //! The ways in which a handler lets its answer wait: for a thread, for the slaves, or beyond its connection.
 
 use crate::wire::{Handled, HandledNow, later, refusal, refuse};
-use catalog::Change;
+use catalog::{Change, Settings};
 use futures_util::FutureExt;
+use messaging::settings::Declaring;
 use messaging::{Broker, LongWork};
 use node::remoting::Connection;
 use proto::code::response;
@@ -45,7 +46,20 @@ pub(crate) fn detached(permits: &Arc<Semaphore>, work: impl Future<Output = Hand
     later(async move { done.await.map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))? })
 }
 
-/// Changes settings, waits for the slaves, and answers `then`.
+/// Makes an operator's change for the whole cluster, and answers `then`. See [`Broker::declare`].
+pub(crate) fn declared(
+    broker: &Arc<Broker>,
+    decide: impl Fn(&Broker, &Settings) -> Result<Declaring, Frame> + Send + Sync + 'static,
+    then: Frame,
+) -> Handled {
+    let broker = broker.clone();
+    later(async move {
+        broker.until_queues_are_complete().await;
+        broker.declare(|settings| decide(&broker, settings)).await.map_err(refusal)?.map(|()| then)
+    })
+}
+
+/// Changes this set's settings, waits for the slaves, and answers `then`.
 pub(crate) fn after(broker: &Arc<Broker>, changes: Vec<Change>, then: Frame) -> Handled {
     let broker = broker.clone();
     later(async move { broker.change(changes).await.map(|_| then).map_err(refusal) })

@@ -36,6 +36,7 @@ pub fn read_send(frame: &Frame) -> Result<SendRequest, messaging::OperationError
         body: frame.body.clone(),
         is_batch: header.batch == Some(true),
         has_unique_ids: frame.ext.contains_key(proto::forward::UNIQUE_IDS),
+        layout: frame.ext.get(proto::forward::LAYOUT).and_then(|number| number.parse().ok()),
         repeat: proto::forward::Repeat::read(&frame.ext),
         attempts: header.reconsume_times.unwrap_or(0),
         max_attempts: if frame.version >= V3_4_9 { header.max_reconsume_times } else { None },

@@ -230,6 +230,20 @@ pub struct GetResult {
 }
 
 impl GetResult {
+    /// Makes a read from `from` on end before the offset `end`, as if the queue ended there.
+    pub fn end_at(&mut self, from: i64, end: i64) {
+        let kept = self.offsets.partition_point(|offset| *offset < end);
+        self.messages.truncate(kept);
+        self.offsets.truncate(kept);
+        self.gaps.retain(|gap| gap.offsets.end <= end);
+        self.next_begin_offset = end;
+        self.status = match kept {
+            1.. => GetStatus::Found,
+            0 if end > from => GetStatus::NoMatchedMessage,
+            0 => GetStatus::OffsetOverflowOne,
+        };
+    }
+
     fn add_gap(&mut self, offsets: Range<i64>, cause: GapCause) {
         match self.gaps.last_mut() {
             Some(last) if (last.offsets.end, last.cause) == (offsets.start, cause) => last.offsets.end = offsets.end,

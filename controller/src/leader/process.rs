@@ -15,6 +15,7 @@ use proto::remoting::Frame;
 use proto::{BrokerId, Millis, Offset};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tracing::warn;
 
 #[derive(Clone)]
@@ -24,6 +25,8 @@ pub(crate) struct Process {
     /// For requests to brokers.
     pub(crate) client: Client,
     pub(crate) metrics: Arc<Metrics>,
+    /// Only the leader changes declarations, so its own proposals tell of all changes.
+    pub(crate) declared: watch::Sender<()>,
 }
 
 impl LeaderEnvironment for Process {
@@ -48,7 +51,11 @@ impl LeaderEnvironment for Process {
 
     async fn propose(&self, change: RaftCommand) -> Result<Outcome, RaftError> {
         let elects = matches!(change, RaftCommand::Elect(_)).then(|| change.broker_set().to_owned());
+        let declares = matches!(change, RaftCommand::Declare(_));
         let outcome = self.raft.propose(change).await?;
+        if declares && outcome == Outcome::Changed {
+            self.declared.send_replace(());
+        }
         if let Some(broker_set) = elects {
             self.metrics.elected(&broker_set, &outcome);
         }
@@ -84,6 +91,11 @@ impl LeaderEnvironment for Process {
         if let Err(e) = self.client.call(master_address(set), request, Duration::from_millis(ROUND_TRIP_MS)).await {
             warn!(broker_set = set.name, %e, "the master was not told to go on; it does by itself within {HOLD_MS} ms");
         }
+    }
+
+    fn next_declaration(&self, longest: Millis) -> impl Future<Output = ()> + Send {
+        let mut declared = self.declared.subscribe();
+        async move { _ = tokio::time::timeout(Duration::from_millis(longest), declared.changed()).await }
     }
 
     async fn sleep(&self, time: Millis) {

@@ -143,8 +143,13 @@ pub(crate) fn start(
     let monitor = MonitorHandle { queue, copies: Arc::new(Semaphore::new(1)) };
     let reaching = Arc::new(Semaphore::new(REACHING));
     let client = notifier.clone();
-    let leader =
-        Leader::new(Process { raft: raft.clone(), monitor: monitor.clone(), client, metrics: metrics.clone() });
+    let leader = Leader::new(Process {
+        raft: raft.clone(),
+        monitor: monitor.clone(),
+        client,
+        metrics: metrics.clone(),
+        declared: Default::default(),
+    });
     let env = ProcessEnvironment { config, raft, monitor: monitor.clone(), leader, notifier, metrics, reaching };
     let task = Task { env, unheard: BTreeMap::new(), table, looked: monotonic_ms() };
     (monitor, tokio::spawn(task.run(events, messages)))

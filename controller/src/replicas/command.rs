@@ -3,6 +3,7 @@
 use super::candidate::{Candidate, ElectMode, UncleanElection};
 use super::cause::Cause;
 use super::event_log::{Operation, PromotionTimes};
+use proto::body::OpaqueEntry;
 use proto::release::FormatVersion;
 use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,7 @@ pub enum RaftCommand {
     #[serde(rename = "Note")]
     RecordRefusal(RecordRefusal),
     Retire(Retire),
+    Declare(Declare),
     /// Changes no set. Once it is decided, so are all earlier entries of the log.
     Barrier {
         broker_set: String,
@@ -253,6 +255,14 @@ pub enum Retired {
     No,
 }
 
+/// BATON_DECLARE (31013): writes entries of a cluster's declaration, all or none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Declare {
+    pub cluster: String,
+    pub entries: Vec<OpaqueEntry>,
+    pub at_ms: i64,
+}
+
 /// A request that was refused before there was a command. This changes only the set's event log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordRefusal {
@@ -282,7 +292,7 @@ impl RaftCommand {
             RaftCommand::Retire(it) => &it.broker_set,
             RaftCommand::Promoted(it) => &it.broker_set,
             RaftCommand::Barrier { broker_set, .. } => broker_set,
-            RaftCommand::RaiseVersion { .. } => "",
+            RaftCommand::Declare(_) | RaftCommand::RaiseVersion { .. } => "",
         }
     }
 }

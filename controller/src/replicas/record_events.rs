@@ -42,7 +42,7 @@ impl Request {
             RaftCommand::ReportEpoch(it) => other(it.at_ms),
             RaftCommand::RecordRefusal(it) => (it.operation, None, SetChangeCause::Other, it.at_ms),
             RaftCommand::Promoted(it) => other(it.promoted_ms),
-            RaftCommand::Barrier { .. } | RaftCommand::RaiseVersion { .. } => other(0),
+            RaftCommand::Declare(_) | RaftCommand::Barrier { .. } | RaftCommand::RaiseVersion { .. } => other(0),
         };
         Request { operation, by, trigger, at_ms }
     }

@@ -33,7 +33,7 @@ pub struct BrokerRequests<'a, E> {
 }
 
 impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
-    /// Answers the requests 1001 to 1004, 1012 and 1013. A failure is an answer with its code.
+    /// Answers the requests 1001 to 1004, 1012, 1013 and 31013. A failure is an answer with its code.
     pub async fn answer(&self, command: &Frame) -> Frame {
         self.try_answer(command).await.unwrap_or_else(Failure::answer)
     }
@@ -45,6 +45,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             request::CONTROLLER_REGISTER_BROKER => self.register(command).await,
             request::CONTROLLER_GET_REPLICA_INFO => self.replica_info(command).await,
             request::CONTROLLER_GET_NEXT_BROKER_ID => self.next_broker_id(command).await,
+            request::BATON_DECLARE => self.declare(command).await,
             request::CONTROLLER_APPLY_BROKER_ID => self.apply_broker_id(command).await,
             code => {
                 Ok(Frame::error(response::REQUEST_CODE_NOT_SUPPORTED, format!(" request type {code} not supported")))

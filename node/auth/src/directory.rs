@@ -55,6 +55,11 @@ pub enum Change {
         secret: String,
         former: Option<String>,
     },
+    /// Gives these users exactly these values. `None` removes one. A list without its user is left out.
+    Replace {
+        users: Vec<(String, Option<UserInfo>)>,
+        acls: Vec<(String, Option<AclInfo>)>,
+    },
 }
 
 const SUBJECT: &str = "User:";
@@ -80,6 +85,19 @@ fn check_request(change: &Change) -> Result<(), Refused> {
             Resource::requested(text).map(drop)
         }
         _ => Ok(()),
+    }
+}
+
+impl Change {
+    /// The user whose account or list an operator's request changes.
+    pub fn user(&self) -> Option<&str> {
+        match self {
+            Change::CreateUser(info) | Change::UpdateUser(info) => named(info).ok(),
+            Change::DeleteUser(name) => Some(name),
+            Change::PutAcl(info) => user_of(info.subject.as_deref()?).ok(),
+            Change::DeleteAcl { subject, .. } => user_of(subject).ok(),
+            Change::Migrate { .. } | Change::SetSecret { .. } | Change::Replace { .. } => None,
+        }
     }
 }
 
@@ -185,6 +203,20 @@ impl Directory {
                 let is_secret = |old: &str| old == secret || Some(old) == former.as_deref();
                 for user in self.users.values_mut().filter(|it| it.old_password().is_some_and(is_secret)) {
                     *user = Arc::new(user.with_passwords(&user.password, None));
+                }
+            }
+            Change::Replace { users, acls } => {
+                for (name, info) in users {
+                    match info {
+                        Some(info) => self.put(User::from_info(name, info)?),
+                        None => self.apply(&Change::DeleteUser(name.clone()))?,
+                    }
+                }
+                for (name, info) in acls {
+                    self.acls.remove(name);
+                    if let Some(info) = info.as_ref().filter(|_| self.users.contains_key(name)) {
+                        self.put_acl(info)?;
+                    }
                 }
             }
             Change::Migrate { user, acl } => {

@@ -177,7 +177,6 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
         GET_TOPIC_STATS_INFO | QUERY_TOPIC_CONSUME_BY_WHO | GET_TOPIC_CONFIG | CHECK_ROCKSDB_CQ_WRITE_PROGRESS => {
             needs.topic("topic", GET);
         }
-        BATON_TOPIC_SETS => needs.topic("topic", GET),
         GET_CONSUMER_CONNECTION_LIST | GET_CONSUMER_RUNNING_INFO => needs.group("consumerGroup", GET),
         QUERY_TOPICS_BY_CONSUMER | GET_SUBSCRIPTIONGROUP_CONFIG => needs.group("group", GET),
         GET_CONSUME_STATS | QUERY_CONSUME_QUEUE | POLLING_INFO => needs.both("topic", "consumerGroup", GET),
@@ -265,6 +264,7 @@ pub fn only_reads(code: i32) -> bool {
             | GET_BROKER_CLUSTER_INFO
             | BATON_PROXIES
             | BATON_BACKLOG
+            | BATON_DECLARATION
             | BATON_ARCHIVE_STATUS
             | GET_ALL_TOPIC_LIST_FROM_NAMESERVER
             | GET_TOPICS_BY_CLUSTER

@@ -919,6 +919,7 @@ pub enum Code {
     ConsumerGroupNotFound = 40403,
     MessageBodyTooLarge = 41301,
     MessageBodyEmpty = 41302,
+    PreconditionFailed = 42800,
     TooManyRequests = 42900,
     LiteTopicQuotaExceeded = 42901,
     LiteSubscriptionQuotaExceeded = 42902,
@@ -968,6 +969,7 @@ impl Code {
             Self::ConsumerGroupNotFound => "CODE_CONSUMER_GROUP_NOT_FOUND",
             Self::MessageBodyTooLarge => "CODE_MESSAGE_BODY_TOO_LARGE",
             Self::MessageBodyEmpty => "CODE_MESSAGE_BODY_EMPTY",
+            Self::PreconditionFailed => "CODE_PRECONDITION_FAILED",
             Self::TooManyRequests => "CODE_TOO_MANY_REQUESTS",
             Self::LiteTopicQuotaExceeded => "CODE_LITE_TOPIC_QUOTA_EXCEEDED",
             Self::LiteSubscriptionQuotaExceeded => {
@@ -1016,6 +1018,7 @@ impl Code {
             "CODE_CONSUMER_GROUP_NOT_FOUND" => Some(Self::ConsumerGroupNotFound),
             "CODE_MESSAGE_BODY_TOO_LARGE" => Some(Self::MessageBodyTooLarge),
             "CODE_MESSAGE_BODY_EMPTY" => Some(Self::MessageBodyEmpty),
+            "CODE_PRECONDITION_FAILED" => Some(Self::PreconditionFailed),
             "CODE_TOO_MANY_REQUESTS" => Some(Self::TooManyRequests),
             "CODE_LITE_TOPIC_QUOTA_EXCEEDED" => Some(Self::LiteTopicQuotaExceeded),
             "CODE_LITE_SUBSCRIPTION_QUOTA_EXCEEDED" => {

@@ -205,6 +205,10 @@ impl LeaderEnvironment for SimulatedProcess {
         self.act(move |it, ctx| it.call_master(ctx, &set, 0, Request::Release(set.master_epoch))).await;
     }
 
+    fn next_declaration(&self, longest: Millis) -> impl Future<Output = ()> + Send {
+        self.sleep(longest.min(200))
+    }
+
     async fn sleep(&self, time: Millis) {
         let until = monotonic_ms() + time;
         poll_fn(|_| if monotonic_ms() >= until { Poll::Ready(()) } else { Poll::Pending }).await;

@@ -34,8 +34,8 @@ pub enum Source {
 /// One file. [`JsonFile::load`] distinguishes a file that was never written from one that is lost.
 #[derive(Clone, Debug)]
 pub struct JsonFile {
-    path: PathBuf,
-    readers: Readers,
+    pub(super) path: PathBuf,
+    pub(super) readers: Readers,
 }
 
 impl JsonFile {

@@ -7,13 +7,14 @@
 use super::journal_line::{Replay, decode, encode, is_torn};
 use crate::files::json_file::{self, FileError, JsonFile};
 use crate::settings::delta::Puts;
-use node::atomic_file;
+use node::atomic_file::{self, Readers};
 use proto::body::DataVersion;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
 
 /// A table with fewer entries is always written whole, which takes about as long as the sync.
 const LARGE: usize = 500;
@@ -30,9 +31,9 @@ pub(super) struct JournaledFile {
 }
 
 impl JournaledFile {
-    pub(super) fn new(folder: &Path, name: &str) -> JournaledFile {
-        let journal = folder.join(format!("{name}.journal"));
-        JournaledFile { file: JsonFile::new(folder, name), large: LARGE, journal, saved: None, appended: 0 }
+    pub(super) fn new(file: JsonFile) -> JournaledFile {
+        let journal = atomic_file::with_suffix(&file.path, ".journal");
+        JournaledFile { file, large: LARGE, journal, saved: None, appended: 0 }
     }
 
     pub(super) fn has_journal(&self) -> bool {
@@ -94,7 +95,8 @@ impl JournaledFile {
 
     fn write_line(&self, line: &[u8]) -> io::Result<()> {
         let is_first = self.appended == 0;
-        let mut file = OpenOptions::new().append(true).create_new(is_first).open(&self.journal)?;
+        let mode = if self.file.readers == Readers::OwnerOnly { 0o600 } else { 0o666 };
+        let mut file = OpenOptions::new().append(true).create_new(is_first).mode(mode).open(&self.journal)?;
         let length = file.metadata()?.len();
         file.write_all(line)
             .and_then(|()| file.sync_data())

@@ -6,6 +6,7 @@ use super::lost::{LostTables, OnDamage};
 use super::missing_tables;
 use super::progress_files::{ProgressFiles, UnsavedOffsets};
 use super::settings_journal::JournaledFile;
+use crate::declaration::{Declaration, DeclarationFile};
 use crate::error::CatalogError;
 use crate::progress::Progress;
 use crate::progress::delays::DelayTable;
@@ -77,6 +78,7 @@ pub struct CatalogWriter {
     groups_file: JournaledFile,
     modes_file: JsonFile,
     directory_file: JsonFile,
+    declaration_file: JournaledFile,
     progress_files: ProgressFiles,
     lost: LostTables,
     pub(crate) shared: Arc<Shared>,
@@ -107,7 +109,7 @@ impl CatalogWriter {
 
     /// Gives small tables a journal too, so that a simulation runs that code.
     pub fn always_journaling(mut self) -> CatalogWriter {
-        (self.topics_file.large, self.groups_file.large) = (0, 0);
+        (self.topics_file.large, self.groups_file.large, self.declaration_file.large) = (0, 0, 0);
         self
     }
 
@@ -134,8 +136,8 @@ impl CatalogWriter {
         let damage = if options.may_be_slave { OnDamage::IsPutAside } else { OnDamage::StopsTheStart };
         let shared = Arc::new(Shared::new(folder));
         let lost = LostTables::open(folder, damage, shared.clone());
-        let topics_file = JournaledFile::new(folder, "topics.json");
-        let groups_file = JournaledFile::new(folder, "subscriptionGroup.json");
+        let topics_file = JournaledFile::new(JsonFile::new(folder, "topics.json"));
+        let groups_file = JournaledFile::new(JsonFile::new(folder, "subscriptionGroup.json"));
         let modes_file = JsonFile::new(folder, "messageRequestMode.json");
         let directory_file = JsonFile::secret(folder, "users.json");
         let mut topics = TopicTable::from_file(lost.load::<TopicFile>(&topics_file.file)?);
@@ -144,6 +146,8 @@ impl CatalogWriter {
         shared.is_from_backup.fetch_or(replays.contains(&Replay::Damaged), Ordering::AcqRel);
         let modes = lost.load::<MessageRequestModeTable>(&modes_file)?;
         let directory = Arc::new(lost.load::<Directory>(&directory_file)?);
+        let declaration_file = JournaledFile::new(JsonFile::secret(folder, "declaration.json"));
+        let declaration = load_declaration(&declaration_file)?;
         let progress_files = ProgressFiles::load(folder, &lost, options.log_end, shared.clone())?;
         let mut writer = CatalogWriter {
             folder: folder.to_owned(),
@@ -151,12 +155,13 @@ impl CatalogWriter {
             groups_file,
             modes_file,
             directory_file,
+            declaration_file,
             progress_files,
             lost,
             shared,
             queue,
             system: options.system,
-            owned: OwnedSettings::new(Settings { topics, groups, modes, directory }),
+            owned: OwnedSettings::new(Settings { topics, groups, modes, directory, declaration }),
             stale_backups: Touched::default(),
         };
         let (settings, touched) = writer.with_system_settings(Epoch::ZERO);
@@ -180,11 +185,7 @@ impl CatalogWriter {
     fn perform(&mut self, job: Job) {
         match job {
             Job::Change { changes, done } => _ = done.send(self.change(changes)),
-            Job::BecomeMaster { epoch, done } => {
-                let version = self.become_master(epoch);
-                let _was_current = self.shared.is_current.set(());
-                let _ = done.send(version);
-            }
+            Job::BecomeMaster { epoch, done } => _ = done.send(self.become_master(epoch)),
             Job::Follow { epoch } => self.owned.follow(epoch),
             Job::Apply { epoch, settings, updates, done } => {
                 let applied = self.apply(epoch, &settings, &updates);
@@ -323,7 +324,8 @@ impl CatalogWriter {
     fn renew_backups(&mut self) {
         let settings = self.owned.settings().clone();
         let (topics, groups) = (self.topics_file.has_journal(), self.groups_file.has_journal());
-        let folded = self.save(&settings, Touched { topics, groups, ..Touched::default() }, None);
+        let declaration = self.declaration_file.has_journal();
+        let folded = self.save(&settings, Touched { topics, groups, declaration, ..Touched::default() }, None);
         // The disk probe reports a disk that fails. The next call tries again.
         if folded.is_ok() && self.write(&settings, self.stale_backups, None).is_ok() {
             self.stale_backups = Touched::default();
@@ -341,12 +343,30 @@ impl CatalogWriter {
             self.directory_file.save(&settings.directory)?;
         }
         missing_tables::note_users(&self.folder);
-        // Last, so that a failure of another file leaves no deletion on disk.
+        // Late, so that a failure of another file leaves no deletion on disk.
         if touched.topics && !delta.is_some_and(|it| self.topics_file.append(&it.topics, settings.topics.count())) {
             self.topics_file.save(&settings.topics.to_file(), settings.topics.version)?;
         }
+        // Behind the tables: a deletion that it has brought is done again after a crash, and never left out.
+        let Settings { declaration, .. } = settings;
+        if touched.declaration
+            && !delta.is_some_and(|it| self.declaration_file.append(&it.declaration, declaration.count()))
+        {
+            self.declaration_file.save(&declaration.to_file(), declaration.version)?;
+        }
         Ok(())
     }
+}
+
+/// A damaged copy counts as empty, because the controllers and the other replicas have it too.
+fn load_declaration(file: &JournaledFile) -> Result<Declaration, FileError> {
+    let stored = match file.file.load::<DeclarationFile>() {
+        Err(FileError::Unreadable { .. }) => file.file.put_aside().map(|_| None)?,
+        loaded => loaded?,
+    };
+    let mut declaration = Declaration::from_file(&stored.unwrap_or_default().0);
+    file.replay(|puts| declaration.replay(puts))?;
+    Ok(declaration)
 }
 
 fn forget_offsets(changes: &[Change], progress: &mut Progress) {

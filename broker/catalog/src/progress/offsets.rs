@@ -22,6 +22,7 @@ pub struct OffsetTable {
     /// Bytes of the keys of `table`.
     key_bytes: usize,
     resets: ResetQueues,
+    pub(super) readers_revision: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -144,6 +145,7 @@ impl OffsetTable {
             Some(queues) => queues,
             None => {
                 self.key_bytes += key.len();
+                self.readers_revision += 1;
                 self.by_group.extend(split_key(key).map(|(topic, group)| (group.into(), topic.into())));
                 self.table.entry(key.to_owned()).or_default()
             }
@@ -159,6 +161,7 @@ impl OffsetTable {
         let Some(queues) = self.table.remove(key) else { return };
         self.count -= queues.len();
         self.key_bytes -= key.len();
+        self.readers_revision += 1;
         if let Some((topic, group)) = split_key(key) {
             self.by_group.remove(&(group.into(), topic.into()));
         }

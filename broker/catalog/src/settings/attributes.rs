@@ -8,7 +8,7 @@ use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::printable;
 use std::collections::BTreeMap;
 
-type Attributes = BTreeMap<String, String>;
+pub type Attributes = BTreeMap<String, String>;
 
 const MESSAGE_TYPE: &str = "message.type";
 const EXPIRE_UNREAD: &str = "expireUnread";
@@ -86,7 +86,11 @@ pub fn has_priorities(topic: &TopicConfig) -> bool {
 
 /// Whether the topic's messages are to be consumed in the order of their queues.
 pub fn is_fifo(topic: &TopicConfig) -> bool {
-    topic.attributes.get(MESSAGE_TYPE).is_some_and(|it| it == "FIFO")
+    is_fifo_type(&topic.attributes)
+}
+
+pub fn is_fifo_type(attributes: &Attributes) -> bool {
+    attributes.get(MESSAGE_TYPE).is_some_and(|it| it == "FIFO")
 }
 
 /// Whether the topic's messages expire after `fileReservedTime` even if a group has not read them.

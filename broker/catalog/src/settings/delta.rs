@@ -2,6 +2,7 @@
 //! in a table of any size. Pure. Other changes have no delta: they write and send whole tables.
 
 use super::{Change, Settings};
+use crate::declaration::Entry;
 use proto::body::{DataVersion, SubscriptionGroupConfig, TopicConfig};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -16,6 +17,12 @@ pub struct Puts<T> {
     pub from: DataVersion,
     pub to: DataVersion,
     pub entries: Vec<Arc<T>>,
+}
+
+impl<T> Default for Puts<T> {
+    fn default() -> Self {
+        Puts::between(DataVersion::default(), DataVersion::default())
+    }
 }
 
 impl<T> Puts<T> {
@@ -37,6 +44,8 @@ impl<T> Puts<T> {
 pub struct Delta {
     pub topics: Puts<TopicConfig>,
     pub groups: Puts<SubscriptionGroupConfig>,
+    #[serde(default)]
+    pub declaration: Puts<Entry>,
 }
 
 impl Delta {
@@ -44,11 +53,16 @@ impl Delta {
     pub(crate) fn of(changes: &[Change], before: &Settings, after: &Settings) -> Option<Delta> {
         let mut topics = Puts::between(before.topics.version, after.topics.version);
         let mut groups = Puts::between(before.groups.version, after.groups.version);
+        let mut declaration = Puts::between(before.declaration.version, after.declaration.version);
         for change in changes {
             match change {
                 Change::PutTopic(it) | Change::CreateTopic(it) => {
                     topics.entries.extend(after.topics.get(&it.topic_name).map(|it| it.config.clone()));
                 }
+                Change::SetAttributes(name, _) => {
+                    topics.entries.extend(after.topics.get(name).map(|it| it.config.clone()));
+                }
+                Change::Declare(entries) => declaration.entries.extend_from_slice(entries),
                 Change::PutGroup(it) | Change::CreateGroup(it) => {
                     groups.entries.extend(after.groups.get(&it.group_name).cloned());
                 }
@@ -56,11 +70,11 @@ impl Delta {
                 _ => return None,
             }
         }
-        Some(Delta { topics, groups })
+        Some(Delta { topics, groups, declaration })
     }
 
     fn entries(&self) -> usize {
-        self.topics.entries.len() + self.groups.entries.len()
+        self.topics.entries.len() + self.groups.entries.len() + self.declaration.entries.len()
     }
 }
 
@@ -88,9 +102,10 @@ impl RecentDeltas {
         let mut steps = (has..wanted).map(|before| of(before + 1));
         let mut all = steps.next()??.clone();
         for step in steps {
-            let Delta { topics, groups } = step?;
+            let Delta { topics, groups, declaration } = step?;
             all.topics.extend(topics);
             all.groups.extend(groups);
+            all.declaration.extend(declaration);
         }
         Some(all)
     }

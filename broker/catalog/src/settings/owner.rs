@@ -5,6 +5,7 @@
 use super::delta::Delta;
 use super::topics::TopicTable;
 use super::{Change, GroupTable, Settings, Stamp, Touched, exceeds_limit};
+use crate::declaration::{Declaration, DeclarationFile};
 use crate::error::CatalogError;
 use crate::sync::SyncBody;
 use proto::Epoch;
@@ -119,11 +120,21 @@ impl OwnedSettings {
         }
         let modes = body.request_modes.clone().filter(|it| *it != self.settings.modes);
         let directory = body.directory.clone().filter(|it| *it != self.settings.directory);
+        let own = &self.settings.declaration;
+        let is_from_master = body.topics.is_some() || body.groups.is_some() || directory.is_some();
+        let is_other =
+            |file: &&DeclarationFile| (file.data_version, file.is_detached) != (own.version, own.is_detached);
+        let declaration = match &body.declaration {
+            Some(file) => Some(file).filter(is_other).map(Declaration::from_file),
+            // These are the tables of a master that does not follow the declaration.
+            None => (own.count() > 0 && !own.is_detached && is_from_master).then(|| own.detached()),
+        };
         let touched = Touched {
             topics: body.topics.is_some(),
             groups: body.groups.is_some(),
             modes: modes.is_some(),
             directory: directory.is_some(),
+            declaration: declaration.is_some(),
         };
         if !touched.any() {
             return Ok(None);
@@ -141,16 +152,21 @@ impl OwnedSettings {
         if let Some(directory) = directory {
             settings.directory = directory;
         }
+        if let Some(declaration) = declaration {
+            settings.declaration = declaration;
+        }
         Ok(Some(StagedSettings { settings, touched, delta: None, version: self.version }))
     }
 
     fn replay(&self, delta: &Delta) -> Result<StagedSettings, CatalogError> {
         let mut settings = self.settings.clone();
-        if !(settings.topics.replay(&delta.topics) && settings.groups.replay(&delta.groups)) {
+        let declaration = delta.declaration.changes_table();
+        let follows = !declaration || settings.declaration.replay(&delta.declaration);
+        if !(follows && settings.topics.replay(&delta.topics) && settings.groups.replay(&delta.groups)) {
             return Err(CatalogError::OtherVersion);
         }
         let (topics, groups) = (delta.topics.changes_table(), delta.groups.changes_table());
-        let touched = Touched { topics, groups, ..Touched::default() };
+        let touched = Touched { topics, groups, declaration, ..Touched::default() };
         Ok(StagedSettings { settings, touched, delta: Some(delta.clone()), version: self.version })
     }
 

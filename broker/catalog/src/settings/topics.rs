@@ -228,29 +228,41 @@ pub fn auto_create_template(queues: i32) -> TopicConfig {
     TopicConfig { perm, ..derived(topic::AUTO_CREATE_TOPIC_KEY_TOPIC.to_owned(), queues) }
 }
 
+/// Whether a change may have been made already, so that the attribute that it removes is gone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Repeats {
+    Expected,
+    Refused,
+}
+
 /// Applies changes whose signs are in the keys (`+k`, `-k`), as lists of topics and groups have them. A key without a
 /// sign is set, because an exported list has none.
 pub fn apply_signed(
     current: &BTreeMap<String, String>,
     changes: &BTreeMap<String, String>,
+    repeats: Repeats,
 ) -> Result<BTreeMap<String, String>, String> {
     let change = |(key, value): (&String, &String)| match key.strip_prefix('+').unwrap_or(key) {
         removed if removed.starts_with('-') => removed.to_owned(),
         set => format!("+{set}={value}"),
     };
-    apply_attributes(current, &changes.iter().map(change).collect::<Vec<_>>().join(","))
+    apply_attributes(current, &changes.iter().map(change).collect::<Vec<_>>().join(","), repeats)
 }
 
 /// Applies changes such as `+k=v,+k2=v2,-k3` to a topic's attributes. Any key and value is accepted. Fails if a change
 /// is malformed, or removes an attribute that the topic does not have.
-pub fn apply_attributes(current: &BTreeMap<String, String>, changes: &str) -> Result<BTreeMap<String, String>, String> {
+pub fn apply_attributes(
+    current: &BTreeMap<String, String>,
+    changes: &str,
+    repeats: Repeats,
+) -> Result<BTreeMap<String, String>, String> {
     let mut next = current.clone();
     for change in changes.split(',').map(str::trim).filter(|it| !it.is_empty()) {
         if let Some(pair) = change.strip_prefix('+') {
             let (key, value) = pair.split_once('=').ok_or(format!("attribute `{change}`: want +key=value"))?;
             next.insert(key.to_owned(), value.to_owned());
         } else if let Some(key) = change.strip_prefix('-') {
-            if next.remove(key).is_none() {
+            if next.remove(key).is_none() && repeats == Repeats::Refused {
                 return Err(format!("attribute `{change}`: the topic has no attribute `{key}`"));
             }
         } else {

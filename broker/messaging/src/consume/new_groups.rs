@@ -4,9 +4,7 @@
 //! begun to read, it is an old group, and gets of a further topic what has come since shortly before it subscribed.
 //!
 //! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets
-//! all its messages.
-
-pub(crate) mod recent;
+//! all its messages. The same holds for a further set, because the declaration says since when the group reads.
 
 use super::page_cache::warm_beginning;
 use crate::broker::Broker;
@@ -15,10 +13,13 @@ use crate::error::OperationError;
 use crate::limit::Limit;
 use crate::quotas::LongWork;
 use crate::waiting::pop::table::GroupQueue;
+use catalog::Settings;
+use catalog::declaration::Kind;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{ConsumerData, SkipReason};
 use proto::topic::{group_of, validate_topic};
 use proto::{Millis, light_queue};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
@@ -51,12 +52,12 @@ pub(super) async fn begin(
     let find = move || beginnings(&reader, &group_name, &topic_name);
     let beginnings = broker.quotas.computed(LongWork::Offsets, None, find).await?;
     let has_young_history = beginnings.iter().any(|it| it.is_young && it.first < it.wanted);
-    // A topic that has just come to this set is young, and the group may have read it elsewhere for long.
+    // A topic that has just come to this set is young, and the group may have read it for long in a set that does not tell.
     let reads_young_queues =
-        young == YoungQueues::Whole || (has_young_history && may_be_known_elsewhere(broker, group, topic).await);
+        young == YoungQueues::Whole || (has_young_history && broker.peers.has_undeclared_sets(broker, topic).await);
     {
         // Another consumer of the group may have been quicker, and must not see only some of these offsets.
-        let mut new_groups = broker.new_groups.lock();
+        let _beginning = broker.new_groups.lock();
         if !mastership.lasts() {
             return Err(broker.not_master());
         }
@@ -67,10 +68,6 @@ pub(super) async fn begin(
                 broker.skip(&queue, first..offset, SkipReason::History);
                 // Without room for it, the group begins anew after each restart, as with RocketMQ.
                 let _has_room = broker.commit_first(group, topic, queue_id, offset);
-            }
-            // The offsets have a limit, and thereby so has this list. A client may name any topic.
-            if broker.catalog.has_offsets(group, topic) {
-                new_groups.begins(monotonic_ms(), topic, group);
             }
         }
     }
@@ -118,7 +115,8 @@ fn wanted_since(broker: &Broker, group: &str, topic: &str, queues: i32) -> i64 {
         broker.store.store_time(topic, queue_id, (next > 0).then(|| next - 1)?)
     };
     let outage = (0..queues).filter_map(last_before).max();
-    let lately = outage.unwrap_or(subscribed).min(subscribed) - DISCOVERY.get() as i64;
+    let elsewhere = reads_elsewhere_since(broker, &broker.catalog.settings(), group, topic);
+    let lately = outage.into_iter().chain(elsewhere).fold(subscribed, i64::min) - DISCOVERY.get() as i64;
     match created(broker, group) {
         Some(created) => created.min(lately),
         // The topic was deleted and created again. The group may have read it, and has lost its offsets with it.
@@ -161,15 +159,27 @@ pub(super) fn has_begun(broker: &Broker, group: &str) -> bool {
     read.iter().any(|it| is_there(it)) && subscribed.all(|it| read.contains(it) || !is_there(it))
 }
 
-/// Asks the other broker sets with this topic.
-async fn may_be_known_elsewhere(broker: &Broker, group: &str, topic: &str) -> bool {
-    let config = broker.live().clone();
-    broker.peers.may_know(&config, group, topic).await
+fn reads_elsewhere_since(broker: &Broker, settings: &Settings, group: &str, topic: &str) -> Option<i64> {
+    settings.declaration.group(group)?.reads_elsewhere_since(&broker.config.broker_name, topic)
 }
 
-impl Broker {
-    /// Whether the group has only just begun to read the topic here.
-    pub fn is_new_group(&self, topic: &str, group: &str) -> bool {
-        self.new_groups.lock().is_new(monotonic_ms(), topic, group)
+/// Gives the groups of topics that have just come to this set their offsets here. So their messages count as unread,
+/// and are kept, however long the groups stay away.
+pub(crate) fn begin_as_elsewhere(broker: &Broker, settings: &Settings, topics: &[&str]) {
+    let (declaration, set) = (&settings.declaration, &broker.config.broker_name);
+    let is_new_here = |name: &&str| declaration.topic(name).is_some_and(|it| !it.placements.contains_key(set));
+    let new: BTreeSet<&str> =
+        topics.iter().copied().filter(|it| settings.topics.get(it).is_some()).filter(is_new_here).collect();
+    for group in declaration.names(Kind::Group).take_while(|_| !new.is_empty()) {
+        let read = declaration.group(group).into_iter().flat_map(|it| it.reads.values()).flat_map(|it| it.keys());
+        for topic in read.filter(|topic| new.contains(topic.as_str())) {
+            let Some(since) = reads_elsewhere_since(broker, settings, group, topic) else { continue };
+            let _beginning = broker.new_groups.lock();
+            for queue_id in 0..settings.topics.config(topic).map_or(0, |it| it.read_queue_nums) {
+                let wanted = broker.store.offset_by_time(topic, queue_id, since - DISCOVERY.get() as i64);
+                let _has_room =
+                    broker.commit_first(group, topic, queue_id, wanted.max(first_offset(broker, topic, queue_id)));
+            }
+        }
     }
 }

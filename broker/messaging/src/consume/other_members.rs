@@ -11,7 +11,7 @@ use crate::filter::subscription::TagFilter;
 use node::clock::wall_ms;
 use proto::message::Record;
 use proto::properties;
-use store::{GetResult, GetStatus, MessageFilter};
+use store::{GetResult, MessageFilter};
 
 /// The filters of the members that choose differently, also of those that have just left.
 #[derive(Default)]
@@ -62,18 +62,9 @@ impl OtherMembers {
             return get(own);
         }
         let mut found = get(&Anybody { own, others: &self.0 });
-        let Some(left) = found.messages.iter().position(|record| !wants(own, record, &mut 0)) else { return found };
-        let next = found.offsets[left];
-        found.messages.truncate(left);
-        found.offsets.truncate(left);
-        found.gaps.retain(|gap| gap.offsets.end <= next);
-        found.next_begin_offset = next;
-        found.status = match left {
-            1.. => GetStatus::Found,
-            0 if next > offset => GetStatus::NoMatchedMessage,
-            // For this member the queue ends here.
-            0 => GetStatus::OffsetOverflowOne,
-        };
+        if let Some(left) = found.messages.iter().position(|record| !wants(own, record, &mut 0)) {
+            found.end_at(offset, found.offsets[left]);
+        }
         found
     }
 }

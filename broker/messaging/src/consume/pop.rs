@@ -15,7 +15,7 @@ use crate::config::Config;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
 use crate::operation::{Caller, Eventual, Outcome};
-use crate::settings::on_demand::{as_in_other_sets, group_to_create};
+use crate::settings::on_demand::group_to_create;
 use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::retry_topics;
@@ -116,7 +116,7 @@ impl Mastership {
         };
         let broker = broker.clone();
         Eventual::later(async move {
-            broker.change(vec![as_in_other_sets(&broker, create, &request.topic).await]).await?;
+            broker.change(vec![create]).await?;
             Pop::new(self, &broker, caller, request)?.answer(&broker).await
         })
     }

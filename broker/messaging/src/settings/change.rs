@@ -2,7 +2,9 @@
 
 use crate::broker::Broker;
 use crate::error::ChangeError;
+use crate::mastership::Mastership;
 use catalog::{Applied, CatalogError, Change, NotReplicated};
+use ha::TooFewInSync;
 use std::time::Duration;
 
 /// How long a change waits until a new master owns its tables. This takes a millisecond; longer means that the broker
@@ -17,17 +19,12 @@ impl Broker {
     /// small to acknowledge a message refuses changes too. After [`ChangeError::NotReplicated`] the change is applied
     /// here, but may not survive a change of the master.
     pub async fn change(&self, changes: Vec<Change>) -> Result<Applied, ChangeError> {
-        if let Some(set) = &*self.replication.required_replicas().borrow()
-            && !changes.is_empty()
-        {
-            set.committed.check()?;
+        if !changes.is_empty() {
+            self.check_size_of_set()?;
         }
         let mut versions = self.catalog.versions();
         if let Some(mastership) = self.own_mastership() {
-            // The role is published a moment before this mastership owns the settings.
-            let adopted =
-                async { versions.wait_for(|version| version.master_epoch >= mastership.epoch).await.map(drop) };
-            let _is_refused_below = tokio::time::timeout(TAKEOVER, adopted).await;
+            self.until_tables_are_adopted(&mastership).await;
         }
         let deleted_by = tokio::time::Instant::now() + DELETION;
         let applied = loop {
@@ -49,6 +46,7 @@ impl Broker {
         };
         let mastership = self.mastership().ok_or(NotReplicated::Deposed)?;
         mastership.tables.publish();
+        self.note_for_declaration(&mastership, &changes, applied);
         if applied.touched.topics {
             self.register_topics();
         }
@@ -59,6 +57,23 @@ impl Broker {
             self.catalog.set_replicated(applied.version);
         }
         Ok(applied)
+    }
+
+    pub(crate) fn check_size_of_set(&self) -> Result<(), TooFewInSync> {
+        self.replication.required_replicas().borrow().as_ref().map_or(Ok(()), |set| set.committed.check())
+    }
+
+    /// The role is published a moment before its mastership owns the settings.
+    pub(crate) async fn until_tables_are_adopted(&self, mastership: &Mastership) {
+        let mut versions = self.catalog.versions();
+        let adopted = async { versions.wait_for(|version| version.master_epoch >= mastership.epoch).await.map(drop) };
+        let _or_a_change_is_refused = tokio::time::timeout(TAKEOVER, adopted).await;
+    }
+
+    fn note_for_declaration(&self, mastership: &Mastership, changes: &[Change], applied: Applied) {
+        if applied.touched.any() && self.has_declaration() {
+            mastership.declarer.note(changes);
+        }
     }
 
     /// Whether every possible successor knows this queue, so that it may get a message (S13). Otherwise call
@@ -72,13 +87,16 @@ impl Broker {
         self.catalog.is_replicated(created) && (self.catalog.is_inheritance_replicated(epoch) || has_message())
     }
 
-    /// Neither needs the slaves nor waits for them, unlike [`Broker::change`]. It is for changes that follow from this
-    /// replica's own configuration, which operators need most while other replicas are down. A slave changes nothing.
+    /// Neither needs the slaves nor waits for them, unlike [`Broker::change`]. It is for changes that follow from the
+    /// configuration or the declaration, which have to hold also while other replicas are down. A slave changes nothing.
     pub async fn change_locally(&self, changes: Vec<Change>) -> Result<(), CatalogError> {
         let Some(mastership) = self.own_mastership().filter(|_| !changes.is_empty()) else { return Ok(()) };
-        self.catalog.change(changes).await?;
+        let applied = self.catalog.change(changes.clone()).await?;
         mastership.tables.publish();
-        self.register_soon();
+        self.note_for_declaration(&mastership, &changes, applied);
+        if applied.touched.topics {
+            self.register_topics();
+        }
         Ok(())
     }
 }

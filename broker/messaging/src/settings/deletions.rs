@@ -12,15 +12,20 @@
 //!
 //! Messages that wait for the topic stay in their system topics. They are dropped when they are due ([`is_orphan`]).
 
+use super::Declaring;
 use super::undeletions::{self, Deletion};
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::error::ChangeError;
-use catalog::{Catalog, Change};
+use catalog::declaration::propose::Reach;
+use catalog::{Catalog, Change, Settings};
 use node::task::{self, TaskError};
 use proto::message::{Message, Record};
+use proto::pop::{RetryVersion, retry_topic};
+use proto::topic::RETRY_PREFIX;
 use proto::{Epoch, Offset, light_queue, properties};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use store::StoreError;
 
@@ -39,12 +44,42 @@ pub enum DeletionError {
 pub async fn delete_topic(
     broker: &Arc<Broker>,
     topic: String,
-    retry_topics: Vec<String>,
+    reach: Reach,
 ) -> Result<Option<Deletion>, DeletionError> {
+    let Ok(()) = broker.declare(|_| Ok::<_, Infallible>(Declaring::TopicDeletion(topic.clone(), reach))).await?;
     broker.until_queues_are_complete().await;
+    let retry_topics = retries_to_delete(broker, &topic);
     let (deletion, kept) = undeletions::keep(broker, &topic, &retry_topics).unzip();
     let topics = retry_topics.into_iter().chain([topic]).collect();
     delete(broker, kept.unwrap_or_default(), topics, broker.store.max_offset()).await.map(|()| deletion)
+}
+
+/// The changes that begin the deletion of a topic. [`finish_deletions`] does the rest.
+pub(super) fn removal(broker: &Broker, topic: &str) -> Vec<Change> {
+    let retry_topics = retries_to_delete(broker, topic);
+    let kept = undeletions::keep(broker, topic, &retry_topics).map(|(_, kept)| kept).unwrap_or_default();
+    kept.into_iter().chain(retry_topics.into_iter().chain([topic.to_owned()]).map(Change::RemoveTopic)).collect()
+}
+
+/// The topics in which messages of this one wait that groups have popped.
+fn retries_to_delete(broker: &Broker, topic: &str) -> Vec<String> {
+    let clears = broker.live().clear_retry_topic_when_delete_topic;
+    if clears { pop_retry_topics(&broker.catalog.settings(), topic) } else { Vec::new() }
+}
+
+/// The retry topics of a topic that belong to no other one. The groups `a` and `a_b` have the same retry topic for the
+/// topics `b_c` and `c`. It is also where a group `a_b_c` that pulls gets its messages again.
+fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
+    let names = |group| [RetryVersion::V1, RetryVersion::V2].map(|version| retry_topic(group, topic, version));
+    let has_another = |name: &str| {
+        let name = name.strip_prefix(RETRY_PREFIX).unwrap_or_default();
+        let pairs = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
+        let mut others = pairs.filter(|it| it.1 != topic);
+        settings.groups.get(name).is_some()
+            || others.any(|(group, topic)| settings.groups.get(group).is_some() && settings.topics.get(topic).is_some())
+    };
+    let names = settings.groups.names().flat_map(names);
+    names.filter(|it| settings.topics.get(it).is_some() && !has_another(it)).collect()
 }
 
 /// Deletes light queues for good. They keep their messages from the log offset `end` on.
@@ -143,4 +178,26 @@ fn marked(catalog: &Catalog, topics: Vec<String>) -> BTreeMap<String, (Epoch, Op
 fn end_of_epoch(broker: &Broker, epoch: Epoch) -> Option<Offset> {
     let next = broker.replication.epochs().into_iter().find(|it| it.epoch > epoch)?;
     Some(next.start.max(broker.store.min_offset()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::{Stamp, groups, topics};
+    use proto::Epoch;
+
+    #[test]
+    fn a_retry_topic_goes_with_its_topic_unless_others_use_it() {
+        let mut settings = Settings::default();
+        let at = Stamp { epoch: Epoch(1), settings: 1, now_ms: 1 };
+        for topic in ["payment", "%RETRY%order_payment", "%RETRY%billing_payment"] {
+            settings.apply(Change::PutTopic(topics::derived(topic.into(), 1)), at);
+        }
+        for group in ["order", "billing"] {
+            settings.apply(Change::PutGroup(groups::auto_created(group)), at);
+        }
+        assert_eq!(pop_retry_topics(&settings, "payment"), ["%RETRY%billing_payment", "%RETRY%order_payment"]);
+        settings.apply(Change::PutGroup(groups::auto_created("order_payment")), at);
+        assert_eq!(pop_retry_topics(&settings, "payment"), ["%RETRY%billing_payment"], "the other is a group's own");
+    }
 }

@@ -28,20 +28,6 @@ pub(crate) fn group_to_create(broker: &Broker, from: IpAddr, group: &str) -> Res
     Ok(Some(Change::CreateGroup(groups::auto_created(group))))
 }
 
-/// Lets a change that creates a group take the settings which the group has in the other broker sets of `topic`.
-/// Otherwise an ordered group would lose its order in a set that is added. Other changes stay as they are.
-pub async fn as_in_other_sets(broker: &Broker, change: Change, topic: &str) -> Change {
-    let Change::CreateGroup(group) = change else { return change };
-    let config = broker.live().clone();
-    let elsewhere = broker.peers.group_settings(&config, &group.group_name, topic).await;
-    Change::CreateGroup(strictest(elsewhere).unwrap_or(group))
-}
-
-/// Which of the settings that a group has in several sets a further set takes.
-pub fn strictest(settings: impl IntoIterator<Item = SubscriptionGroupConfig>) -> Option<SubscriptionGroupConfig> {
-    settings.into_iter().min_by_key(|group| !group.consume_message_orderly)
-}
-
 /// Whether a group may pull and commit without being created. An MQTT gateway has one for each device.
 pub(crate) fn is_light_group(config: &Config, name: &str) -> bool {
     config.serves_light_queues() && light_queue::is_name(name)

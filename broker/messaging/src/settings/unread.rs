@@ -2,7 +2,11 @@
 
 use crate::broker::Broker;
 use crate::consume::unread::is_reader;
+use catalog::attributes::is_fifo;
+use node::clock::monotonic_ms;
 use proto::body::TopicConfig;
+use proto::message::Record;
+use proto::properties;
 use std::ops::Range;
 
 /// The messages of a queue that some group has not read.
@@ -51,4 +55,30 @@ pub fn check_queues_stay_read(broker: &Broker, wanted: &TopicConfig) -> Result<(
          writeQueueNums with `updateTopic -r {were_read} -w {write}`, and readQueueNums when {cure}",
         offsets.end - offsets.start
     ))
+}
+
+/// Refuses other queues for a FIFO topic while that would let a message overtake an earlier one. Brokers keep the order
+/// across such a change only where they choose the queues and hand the messages out, as they do for gRPC clients.
+pub fn check_order_stays(broker: &Broker, wanted: &TopicConfig) -> Result<(), String> {
+    let (settings, topic) = (broker.catalog.settings(), &wanted.topic_name);
+    if settings.topics.config(topic).is_none_or(|it| !is_fifo(it) || it.write_queue_nums == wanted.write_queue_nums) {
+        return Ok(());
+    }
+    for group in broker.catalog.groups_of(topic).into_iter().filter(|it| is_reader(broker, &settings, it)) {
+        let pulls_in_order = broker.catalog.read(|it| it.locks().is_group_locked(monotonic_ms(), &group));
+        for queue_id in broker.store.queues_with_messages(topic) {
+            let next = broker.catalog.offset(&group, topic, queue_id).unwrap_or(0);
+            let first = broker.store.queue_bounds(topic, queue_id).map_or(0, |(first, _)| first);
+            let found = broker.store.get(topic, queue_id, next.max(first), 1, usize::MAX, &|_| true);
+            let Some(Ok(unread)) = found.messages.first().map(|it| Record::decode(it)) else { continue };
+            let is_placed = properties::get(unread.properties, properties::SHARDING_KEY).is_some();
+            if pulls_in_order || !is_placed || !broker.has_declaration() {
+                return Err(format!(
+                    "group {group} has a backlog in queue {queue_id}, which later messages of the same keys would \
+                     overtake in other queues: stop the producers, and change the queues when it has caught up"
+                ));
+            }
+        }
+    }
+    Ok(())
 }

@@ -3,12 +3,15 @@
 //! One dead letter must not keep the whole log. So before its file expires the master appends it again, and notes in an
 //! offset of its own how far it has come. A group that reads the dead letters keeps them as it keeps any message.
 
+use super::escape::send_to_other_master;
 use crate::append::{Appends, InternalAppendError};
 use crate::broker::Broker;
 use crate::consume::unread::{expires_unread, is_reader, position_from};
-use proto::Offset;
-use proto::message::Record;
+use crate::mastership::Mastership;
+use node::clock::monotonic_ms;
+use proto::message::{Message, Record};
 use proto::topic::{DEAD_LETTER_GROUP, DLQ_PREFIX};
+use proto::{Millis, Offset};
 use std::sync::Arc;
 
 /// A queue of dead letters, and the first one in it that has no copy.
@@ -54,10 +57,35 @@ pub async fn move_dead_letters(broker: &Arc<Broker>, below: Offset) {
     let appending = broker.clone();
     let Ok((moved, copies)) = node::task::blocking(move || append_all(&appending, below)).await else { return };
     if broker.all_confirmed(&copies).await {
-        let _is_replaced = mastership.tables.edit(|progress| {
-            moved.iter().for_each(|it| _ = progress.commit(DEAD_LETTER_GROUP, &it.topic, it.queue_id, it.offset));
-        });
+        note_moved(&mastership, &moved);
     }
+}
+
+/// For a set that retires: sends dead letters to other sets, for about a second. The error says why one was not taken.
+pub async fn send_dead_letters_away(broker: &Arc<Broker>) -> Result<(), String> {
+    const LONGEST_MS: Millis = 1_000;
+    let _alone = broker.waiting.moving_dead_letters.lock().await;
+    let mastership = broker.own_mastership().filter(|_| broker.has_caught_up()).ok_or("no master, or a new one")?;
+    let (sending, until) = (broker.clone(), monotonic_ms() + LONGEST_MS);
+    let send_some = move || {
+        let mut queues = unmoved(&sending);
+        let sent = queues.iter_mut().try_for_each(|queue| {
+            while queue.position(&sending) < Offset::MAX && monotonic_ms() < until {
+                move_next(&sending, queue, |letter| send_to_other_master(&sending, letter, None))?;
+            }
+            Ok(())
+        });
+        (queues, sent.map_err(|error: InternalAppendError| error.to_string()))
+    };
+    let (moved, sent) = node::task::blocking(send_some).await.map_err(|error| error.to_string())?;
+    note_moved(&mastership, &moved);
+    sent
+}
+
+fn note_moved(mastership: &Mastership, moved: &[Unmoved]) {
+    let _is_replaced = mastership.tables.edit(|progress| {
+        moved.iter().for_each(|it| _ = progress.commit(DEAD_LETTER_GROUP, &it.topic, it.queue_id, it.offset));
+    });
 }
 
 /// Returns the queues that have got copies.
@@ -66,7 +94,7 @@ fn append_all(broker: &Broker, below: Offset) -> (Vec<Unmoved>, Appends) {
     queues.retain_mut(|queue| {
         let first = queue.offset;
         while queue.position(broker) < below {
-            if let Err(error) = append_next(broker, queue, &mut copies) {
+            if let Err(error) = move_next(broker, queue, |letter| broker.put(letter).map(|copy| copies.add(copy))) {
                 let topic = &queue.topic;
                 tracing::warn!(%topic, %error, "dead letters cannot be appended again, and keep their files");
                 break;
@@ -77,13 +105,17 @@ fn append_all(broker: &Broker, below: Offset) -> (Vec<Unmoved>, Appends) {
     (queues, copies)
 }
 
-fn append_next(broker: &Broker, queue: &mut Unmoved, copies: &mut Appends) -> Result<(), InternalAppendError> {
+fn move_next(
+    broker: &Broker,
+    queue: &mut Unmoved,
+    mut copy: impl FnMut(Message) -> Result<(), InternalAppendError>,
+) -> Result<(), InternalAppendError> {
     let found = broker.store.get(&queue.topic, queue.queue_id, queue.offset, 1, usize::MAX, &|_| true);
     if found.next_begin_offset <= queue.offset {
         return Err(InternalAppendError::NotNow(format!("offset {} cannot be read", queue.offset)));
     }
     for record in found.messages.iter().filter_map(|it| Record::decode(it).ok()) {
-        copies.add(broker.put(record.to_message())?);
+        copy(record.to_message())?;
     }
     queue.offset = found.next_begin_offset;
     Ok(())

@@ -25,7 +25,7 @@ pub(crate) fn send_to_other_master(
     message: Message,
     popped_by: Option<&str>,
 ) -> Result<(), InternalAppendError> {
-    broker.peers.send(&broker.live().clone(), message, popped_by).map_err(InternalAppendError::NotNow)
+    broker.peers.send(broker, message, popped_by).map_err(InternalAppendError::NotNow)
 }
 
 /// The message as a producer would send it now. The other master must not delay it again, nor take it for the beginning

@@ -6,7 +6,6 @@ use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
 use proto::BrokerId;
 use proto::body::{BrokerData, QueueData, TopicRouteData};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -76,17 +75,6 @@ impl Site {
         }
         *self.nameserver.route.lock() = route;
     }
-}
-
-/// Waits until a broker that no client has called knows both sets.
-async fn follows_both(broker: &Fixture) {
-    let question = Frame::request(request::BATON_TOPIC_SETS).with_ext("topic", "T");
-    let knows = async {
-        while String::from_utf8_lossy(&succeed(broker, question.clone()).await.body).matches("broker-").count() < 2 {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, knows).await.expect("the broker follows the route");
 }
 
 fn at(set: &str, mut request: v2::ReceiveMessageRequest) -> v2::ReceiveMessageRequest {
@@ -166,24 +154,8 @@ async fn a_repeat_at_another_set_finds_its_first_copy() {
 }
 
 #[tokio::test]
-async fn no_broker_takes_the_groups_of_a_set_that_has_just_left() {
-    let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
-    follows_both(&a).await;
-    site.route(&[("broker-a", &a)], 4);
-    b.stop().await;
-    let started_later = site.broker("broker-c", |_| {}).await;
-    for broker in [&started_later, &a] {
-        let client = connect(broker, "one").await;
-        assert_eq!(try_send(&client, in_queue_of_eight(5)).await, Code::InternalServerError);
-        assert_eq!(try_send(&client, in_queue_of_eight(1)).await, Code::Ok);
-    }
-    assert_eq!(stored_in(&a).await, 2);
-}
-
-#[tokio::test]
 async fn a_set_from_which_the_topic_was_deleted_keeps_no_groups() {
     let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
-    follows_both(&a).await;
     succeed(&b, Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "T")).await;
     site.route(&[("broker-a", &a)], 4);
     let client = connect(&a, "one").await;
@@ -193,62 +165,6 @@ async fn a_set_from_which_the_topic_was_deleted_keeps_no_groups() {
         }
     };
     tokio::time::timeout(DEADLINE, is_taken).await.expect("the group has moved");
-}
-
-#[tokio::test]
-async fn after_a_topic_has_grown_all_sends_of_a_group_use_the_new_queues() {
-    let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
-    let client = connect(&a, "one").await;
-    route(&client, &a.address).await;
-    site.route(&[("broker-a", &a), ("broker-b", &b)], 8);
-    let grown = crate::remoting::tests::settings::topic("T", 8, "");
-    for broker in [&a, &b] {
-        succeed(broker, Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&grown)).await;
-    }
-    let group = Some(group_of_queue(12, 16));
-    let sends =
-        (0..20).map(|number| send(&client, [message(&number.to_string(), |it| it.message_group = group.clone())]));
-    let entries = futures_util::future::join_all(sends).await;
-    let offsets: BTreeSet<_> = entries.iter().map(|entries| entries[0].offset).collect();
-    assert_eq!(offsets, (0..20).collect(), "all are in one queue");
-    assert_eq!(stored_in(&a).await + stored_in(&b).await, 0, "that is a new one");
-}
-
-#[tokio::test]
-async fn a_nameserver_that_has_started_again_fails_no_send() {
-    let (site, a, b) = Site::start("", |_| {}).await;
-    let without_the_topic = site.broker("broker-c", |_| {}).await;
-    let client = connect(&without_the_topic, "one").await;
-    route(&client, "balancer.example:8081").await;
-    site.route(&[], 4);
-    assert_eq!(route(&client, "balancer.example:8081").await.len(), 8);
-    for queue in [0, 7] {
-        assert_eq!(try_send(&client, in_queue_of_eight(queue)).await, Code::Ok);
-    }
-    assert_eq!([stored_in(&a).await, stored_in(&b).await], [1, 1]);
-}
-
-#[tokio::test]
-async fn a_set_that_lacks_a_group_takes_its_settings_from_the_others() {
-    for announces_itself_first in [false, true] {
-        let (_site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
-        create_ordered_group(&a).await;
-        let client = connect(&b, "one").await;
-        let question = Frame::request(request::GET_SUBSCRIPTIONGROUP_CONFIG).with_ext("group", "G");
-        if announces_itself_first {
-            let mut stream = open_telemetry(&client, consumer_of("T")).await;
-            let Telemetry::Settings(settings) = next_command(&mut stream).await else { panic!("no settings") };
-            assert!(matches!(settings.pub_sub, Some(PubSub::Subscription(it)) if it.fifo == Some(true)));
-            while b.call(question.clone()).await.code != response::SUCCESS {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        }
-        send(&client, [in_queue_of_eight(5), in_queue_of_eight(5)]).await;
-        receive_one(&client, &at("broker-b", from("T"))).await;
-        assert_eq!(receive(&client, &at("broker-b", briefly(from("T"), 0))).await, []);
-        let created: SubscriptionGroupConfig = proto::json::from_slice(&succeed(&b, question).await.body).unwrap();
-        assert!(created.consume_message_orderly);
-    }
 }
 
 #[tokio::test]

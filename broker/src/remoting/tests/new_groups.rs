@@ -229,19 +229,6 @@ async fn two_sets(consumers: &[Frame]) -> (Fixture, Fixture) {
     (a, b)
 }
 
-/// A topic that has just come to another broker set: the group has to read all of it there.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_with_progress_on_another_broker_set_skips_nothing() {
-    let (a, b) = two_sets(&[heartbeat("new", LAST), heartbeat("old", LAST)]).await;
-    assert_eq!([first_offset(&a, "new").await, first_offset(&b, "new").await], [1, 1], "it is new to both");
-    let commit =
-        UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
-    assert_eq!(a.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
-    assert_eq!(first_offset(&b, "old").await, 0);
-    a.stop().await;
-    b.stop().await;
-}
-
 /// The bodies that a group pops which wants the last offset.
 async fn pop(broker: &Fixture, group: &str) -> Vec<String> {
     let (consumer_group, topic, init_mode) = (group.into(), "T".into(), proto::pop::INIT_MODE_MAX);
@@ -250,20 +237,7 @@ async fn pop(broker: &Fixture, group: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_popping_group_with_progress_on_another_broker_set_skips_nothing() {
-    let (a, b) = two_sets(&[heartbeat("new", LAST)]).await;
-    assert_eq!([pop(&a, "new").await, pop(&b, "new").await], [["new"], ["new"]], "it is new to both");
-    let commit =
-        UpdateConsumerOffsetRequest { consumer_group: "old".into(), topic: "T".into(), queue_id: 0, commit_offset: 1 };
-    assert_eq!(a.call(heartbeat("old", LAST)).await.code, response::SUCCESS);
-    assert_eq!(a.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
-    assert_eq!(pop(&b, "old").await, ["old", "new"]);
-    a.stop().await;
-    b.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history() {
+async fn beside_an_undeclared_set_a_new_group_reads_a_young_history_and_no_other() {
     let (a, b) = two_sets(&[heartbeat("pulls", LAST)]).await;
     a.stop().await;
     assert_eq!(first_offset(&b, "pulls").await, 0);

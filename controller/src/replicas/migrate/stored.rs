@@ -3,7 +3,7 @@
 use super::UNMARKED_VERSION;
 use crate::replicas::event_log::{EventKind, EventLog};
 use crate::replicas::lost_metadata::Erased;
-use crate::replicas::{BrokerSet, Replicas};
+use crate::replicas::{BrokerSet, Declaration, Replicas};
 use proto::release::FormatVersion;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -16,20 +16,22 @@ pub(in crate::replicas) struct Stored {
     sets: BTreeMap<String, BrokerSet>,
     #[serde(default)]
     erased: BTreeMap<String, Erased>,
+    #[serde(default)]
+    declarations: BTreeMap<String, Declaration>,
     /// Only format 1 has this field, with the events of each set.
     memories: Option<BTreeMap<String, EventLog>>,
 }
 
 impl From<Stored> for Replicas {
     fn from(stored: Stored) -> Replicas {
-        let Stored { version, wanted_version, mut sets, erased, memories } = stored;
+        let Stored { version, wanted_version, mut sets, erased, declarations, memories } = stored;
         let version = version.unwrap_or(if memories.is_some() { 1 } else { UNMARKED_VERSION });
         for (name, events) in memories.into_iter().flatten() {
             if let Some(set) = sets.get_mut(&name) {
                 set.events = completed(events);
             }
         }
-        Replicas { version, wanted_version, sets, erased }
+        Replicas { version, wanted_version, sets, erased, declarations }
     }
 }
 

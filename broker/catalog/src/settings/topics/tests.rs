@@ -64,10 +64,10 @@ fn a_send_to_an_unknown_topic_creates_it_from_its_template() {
 #[test]
 fn attributes_are_added_and_removed_by_sign() {
     let current = BTreeMap::from([("a".to_owned(), "1".to_owned())]);
-    let next = apply_attributes(&current, "+message.type=FIFO,-a").expect("fine");
+    let next = apply_attributes(&current, "+message.type=FIFO,-a", Repeats::Refused).expect("fine");
     assert_eq!(next, BTreeMap::from([("message.type".to_owned(), "FIFO".to_owned())]));
-    assert_eq!(apply_attributes(&current, ""), Ok(current.clone()));
+    assert_eq!(apply_attributes(&current, "", Repeats::Refused), Ok(current.clone()));
     for bad in ["a=1", "+a", "-b"] {
-        assert!(apply_attributes(&current, bad).is_err(), "{bad}");
+        assert!(apply_attributes(&current, bad, Repeats::Refused).is_err(), "{bad}");
     }
 }

@@ -50,7 +50,7 @@ pub(super) struct Popped {
     pub(super) is_unfinished: bool,
     /// Whether there are messages, but no memory for the answer.
     pub(super) lacks_memory: bool,
-    /// Whether no queue was read, because the answer would fail.
+    /// Whether a queue was not read, because the answer would fail or the order of a message group would break.
     pub(super) is_held_up: bool,
     /// Whether the topic's queues were not read, because the group has yet to begin there.
     is_new_group: bool,
@@ -277,11 +277,20 @@ impl Pop {
         while popped.vain_reads < MOST_VAIN_READS && popped.examined < MOST_EXAMINED {
             let Some(claim) = self.claim(broker, &queue, claimed_as, popped) else { return };
             let (from, authority, began) = (claim.from, master_authority(broker), Instant::now());
+            let barrier = self.barrier(broker, &queue).unwrap_or(i64::MAX);
+            if from >= barrier {
+                claim.pops.with_table(|it| it.release(&queue));
+                popped.is_held_up = true;
+                return;
+            }
             let examined = Cell::from_mut(&mut popped.examined);
-            let found = popped.other_members.read(&self.filter, from, |filter| {
+            let mut found = popped.other_members.read(&self.filter, from, |filter| {
                 let filter = MeteredFilter { filter: &OwnRetries { filter, topic, group: &queue.group }, examined };
                 broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter)
             });
+            if found.next_begin_offset > barrier && from >= found.min_offset {
+                found.end_at(from, barrier);
+            }
             let (messages, took) = (found.messages.len(), began.elapsed());
             let bytes = found.messages.iter().map(|it| it.len()).sum();
             let read = QueueRead { topic, group: &queue.group, queue_id, offset: from, messages, bytes, took };
@@ -295,6 +304,15 @@ impl Pop {
         }
         popped.is_unfinished = true;
         popped.leave(&queue, broker.unpopped(&queue, &self.order));
+    }
+
+    /// Where the messages of a queue begin that have to wait for earlier ones in other queues.
+    fn barrier(&self, broker: &Broker, queue: &GroupQueue) -> Option<i64> {
+        if self.order == PopOrder::Any {
+            return None;
+        }
+        let declaration = &broker.catalog.settings().declaration;
+        declaration.barrier(declaration.topic(&queue.topic)?, &broker.config.broker_name, queue.queue_id, &queue.group)
     }
 
     /// Where to read. `None` if the queue has nothing for this pop now.

@@ -44,7 +44,7 @@ impl Send {
         let is_order = |it: &Broker| it.catalog.settings().topics.config(&send.topic).is_some_and(|it| it.order);
         let live = broker.live();
         check_size(&live, send.body.len())?;
-        if live.retired || (!perm::is_writeable(live.broker_permission) && is_order(broker)) {
+        if broker.is_retired() || (!perm::is_writeable(live.broker_permission) && is_order(broker)) {
             let address = &broker.address;
             return Err(OperationError::Forbidden(format!("the broker[{address}] sending message is forbidden")));
         }

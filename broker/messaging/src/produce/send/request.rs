@@ -17,6 +17,8 @@ pub struct SendRequest {
     pub is_batch: bool,
     /// See [`proto::forward::UNIQUE_IDS`].
     pub has_unique_ids: bool,
+    /// See [`proto::forward::LAYOUT`].
+    pub layout: Option<u64>,
     /// Set if a relay repeats the send, because its answer was lost with an earlier master.
     pub repeat: Option<Repeat>,
     /// How often consumers have failed at the message.

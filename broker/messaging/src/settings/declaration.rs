@@ -1,0 +1,143 @@
+//! Keeps a master's tables and its cluster's declaration in step. [`catalog::declaration`] has the decisions. Begin with
+//! [`run`] for what goes on by itself, and [`Broker::declare`] for an operator's change.
+//!
+//! Sends and pops use only the set's own tables and its copy of the declaration, so they never wait for this.
+
+mod link;
+mod operator;
+mod own_queues;
+mod settle;
+
+pub use operator::Declaring;
+
+use crate::broker::Broker;
+use crate::error::ChangeError;
+use crate::mastership::Mastership;
+use catalog::Change;
+use catalog::declaration::{Key, Kind};
+use link::Link;
+use node::log_limiter::LogLimiter;
+use parking_lot::Mutex;
+use proto::body::DeclarationCursor;
+use proto::release::DECLARATION_FORMAT;
+use proto::topic::{group_of, is_system_topic, reply_topic};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+/// Time between two looks at what the groups have read. An ordered group waits for that after a change of queues.
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(250);
+
+static FAILED: LogLimiter = LogLimiter::new();
+
+/// What a mastership has for this.
+#[derive(Default)]
+pub(crate) struct Declarer {
+    /// Held from a decision until its entries are in the copy.
+    link: tokio::sync::Mutex<Link>,
+    /// In these the tables and the declaration may differ.
+    unsettled: Mutex<BTreeSet<Key>>,
+    /// The controllers have entries that the copy lacks.
+    is_behind: AtomicBool,
+    has_work: Notify,
+}
+
+impl Declarer {
+    /// Call this after the changes are made.
+    pub(crate) fn note(&self, changes: &[Change]) {
+        let mut unsettled = self.unsettled.lock();
+        for change in changes {
+            unsettled.extend(match change {
+                Change::PutTopic(topic) | Change::CreateTopic(topic) => Some(Key::new(Kind::Topic, &topic.topic_name)),
+                Change::RemoveTopic(name) | Change::EndDeletion(name, ..) | Change::EndUndeletion(name) => {
+                    Some(Key::new(Kind::Topic, name))
+                }
+                Change::PutGroup(group) | Change::CreateGroup(group) => Some(Key::new(Kind::Group, &group.group_name)),
+                Change::NoteGroup(name, _) | Change::RemoveGroup(name) => Some(Key::new(Kind::Group, name)),
+                Change::Directory(_) => Some(settle::all_users()),
+                _ => None,
+            });
+        }
+        if !unsettled.is_empty() {
+            self.has_work.notify_one();
+        }
+    }
+}
+
+impl Broker {
+    /// Whether this set's controllers keep a declaration.
+    pub fn has_declaration(&self) -> bool {
+        *self.replication.format_version().borrow() >= DECLARATION_FORMAT
+    }
+
+    /// Each set has its own system topics, retries and dead letters.
+    pub(crate) fn is_declarable(&self, topic: &str) -> bool {
+        let cluster = &self.config.broker_cluster_name;
+        let is_the_sets = topic == cluster || topic == self.config.broker_name || topic == reply_topic(cluster);
+        !is_the_sets && !is_system_topic(topic) && group_of(topic).is_none()
+    }
+}
+
+pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
+    let all_masterships = async {
+        if broker.replication.format_version().wait_for(|version| *version >= DECLARATION_FORMAT).await.is_err() {
+            return;
+        }
+        loop {
+            let changed = broker.mastership_changed.notified();
+            if let Some(mastership) = broker.own_mastership() {
+                let both = async { tokio::join!(biased; work(&broker, &mastership), watch(&broker, &mastership)) };
+                mastership.while_it_lasts(both).await;
+            }
+            changed.await;
+        }
+    };
+    stop.run_until_cancelled(all_masterships).await;
+}
+
+async fn work(broker: &Arc<Broker>, mastership: &Mastership) {
+    let declarer = &mastership.declarer;
+    broker.until_tables_are_adopted(mastership).await;
+    loop {
+        match step(broker, mastership).await {
+            Ok(()) if !declarer.unsettled.lock().is_empty() => tokio::task::yield_now().await,
+            Ok(()) => _ = tokio::time::timeout(LOOK_INTERVAL, declarer.has_work.notified()).await,
+            Err(error) => {
+                FAILED.log(|suppressed| tracing::info!(%error, suppressed, "the cluster's declaration has to wait"));
+                declarer.is_behind.store(true, Ordering::Relaxed);
+                tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
+            }
+        }
+    }
+}
+
+/// Does a bounded part of the work, because an operator's change waits meanwhile.
+async fn step(broker: &Arc<Broker>, mastership: &Mastership) -> Result<(), ChangeError> {
+    let mut link = mastership.declarer.link.lock().await;
+    let mut master = settle::Master { broker, mastership, link: &mut link };
+    if mastership.declarer.is_behind.swap(false, Ordering::Relaxed) || !master.link.is_read(broker) {
+        master.catch_up().await?;
+    }
+    master.look();
+    master.settle_some().await
+}
+
+/// Waits at the controllers for news.
+async fn watch(broker: &Broker, mastership: &Mastership) {
+    let (declarer, mut known) = (&mastership.declarer, DeclarationCursor::default());
+    loop {
+        match link::next_cursor(broker, known).await {
+            Ok(cursor) if cursor == known => {}
+            Ok(cursor) => {
+                known = cursor;
+                declarer.is_behind.store(true, Ordering::Relaxed);
+                declarer.has_work.notify_one();
+            }
+            Err(_) => tokio::time::sleep(PAUSE_AFTER_FAILURE).await,
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Tells the layouts of FIFO topics where this set's queues end, and which groups have come so far.
+
+use crate::broker::{Broker, LONGEST_DISPATCH};
+use crate::consume::unread::is_reader;
+use catalog::Settings;
+use catalog::declaration::layout::{QueueEnds, Queues};
+use std::collections::BTreeSet;
+
+pub(super) struct OwnQueues<'a> {
+    broker: &'a Broker,
+    settings: &'a Settings,
+    /// Whether the queues have every message that an old layout has brought.
+    is_complete: bool,
+}
+
+impl<'a> OwnQueues<'a> {
+    /// `settings` are published, so sends by their old layouts are refused. This waits for those under way.
+    pub(super) async fn closed(broker: &'a Broker, settings: &'a Settings, topics: &[&str]) -> OwnQueues<'a> {
+        let mut declared = topics.iter().filter_map(|topic| settings.declaration.topic(topic));
+        let mut is_complete = declared.any(|topic| topic.has_to_close(&broker.config.broker_name));
+        if is_complete {
+            drop(broker.placing.write());
+            is_complete = broker.wait_dispatched(broker.store.max_offset(), LONGEST_DISPATCH).await;
+        }
+        OwnQueues { broker, settings, is_complete }
+    }
+}
+
+impl Queues for OwnQueues<'_> {
+    fn ends(&self, topic: &str) -> Option<QueueEnds> {
+        let store = &self.broker.store;
+        let end = |queue_id| Some((queue_id, store.queue_bounds(topic, queue_id)?.1));
+        self.is_complete.then(|| store.queues_with_messages(topic).into_iter().filter_map(end).collect())
+    }
+
+    fn first(&self, topic: &str, queue_id: i32) -> i64 {
+        match self.broker.store.queue_bounds(topic, queue_id) {
+            Some((first, _)) => first,
+            // A new master may have yet to dispatch the queue's first message.
+            None if self.broker.has_caught_up() => i64::MAX,
+            None => 0,
+        }
+    }
+
+    fn finished(&self, topic: &str, ends: &QueueEnds) -> BTreeSet<String> {
+        let readable = self.settings.topics.config(topic).map_or(0, |config| config.read_queue_nums);
+        let mut groups = self.broker.catalog.groups_of(topic);
+        groups.retain(|group| {
+            let offsets = self.broker.catalog.offsets_of(group, topic);
+            let has_reached = |(queue_id, end)| offsets.get(queue_id).is_some_and(|offset| offset >= end);
+            is_reader(self.broker, self.settings, group) && ends.range(..readable).all(has_reached)
+        });
+        groups
+    }
+}

@@ -1,0 +1,34 @@
+//! Handles requests about the cluster's declaration: BATON_DECLARATION (31027), BATON_DECLARE_SET (31028).
+
+use super::topics::only_on_master;
+use super::work::declared;
+use crate::wire::{Handled, HandledNow, body, json, refuse, success};
+use catalog::Settings;
+use messaging::Broker;
+use messaging::settings::Declaring;
+use proto::body::{DeclareSetRequest, SetState};
+use proto::code::response;
+use proto::remoting::Frame;
+use std::sync::Arc;
+
+pub(super) fn summary(broker: &Broker, _: &Frame) -> HandledNow {
+    Ok(json(&broker.catalog.settings().declaration.summary()))
+}
+
+pub(super) fn set_state(broker: &Arc<Broker>, command: &Frame) -> Handled {
+    only_on_master(broker)?;
+    let DeclareSetRequest { broker_name: set, state } = body(command)?;
+    let decide = move |_: &Broker, Settings { declaration, .. }: &Settings| {
+        let serves = |(name, state): (&String, &SetState)| *name != set && *state == SetState::Serving;
+        let why = match (declaration.state(&set), state) {
+            (None, _) | (_, SetState::Joining) => "it has not joined this cluster",
+            (Some(SetState::Joining), SetState::Serving | SetState::Retiring) => "it is still joining the cluster",
+            (_, SetState::Retiring | SetState::Retired) if !declaration.sets().iter().any(serves) => {
+                "no other set of the cluster serves"
+            }
+            _ => return Ok(Declaring::State(set.clone(), state)),
+        };
+        Err(refuse(response::INVALID_PARAMETER, format!("broker set {}: {why}", proto::printable(&set))))
+    };
+    declared(broker, decide, success())
+}
