@@ -1,10 +1,12 @@
 //! `baton send`, `tail`, `status` and `health`: short commands. `mqadmin` has to keep RocketMQ's wide output.
 
+mod declare;
 mod health;
 mod send;
 mod status;
 mod tail;
 
+pub use declare::{ApplyArgs, ExportArgs, apply, export};
 pub use health::{HealthArgs, health};
 pub use send::{SendArgs, send};
 pub use status::{StatusArgs, status};

@@ -9,6 +9,7 @@
 //!
 //! RocketMQ's prints a stack trace and ends with 0.
 
+mod absent_sets;
 mod command;
 pub(crate) mod commands;
 mod help;
@@ -187,7 +188,8 @@ async fn run(command: &Command, args: &[String], transport: Transport) -> anyhow
     let admin = Admin::new(options);
     let context = Context { admin, credentials, tls, as_peer: profile.as_peer()?, output: output(command, &given)? };
     let ran = repeat(command, &context, &given).await;
-    ran.map_err(|error| if is_signed { error } else { with_cure(error) })
+    ran.map_err(|error| if is_signed { error } else { with_cure(error) })?;
+    absent_sets::check(&context, command.name, &given).await
 }
 
 /// Says how to sign, if a server has refused a request without a signature.

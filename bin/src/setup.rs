@@ -31,6 +31,9 @@ pub struct InitArgs {
 pub struct JoinArgs {
     /// What `baton init` has printed. Without it, or with `-`, it is read from the standard input
     token: Option<String>,
+    /// Make this host a replica of a further broker set, such as broker-b. It gets no nameserver or controller
+    #[arg(long, requires = "host", value_name = "NAME", value_parser = set_name)]
+    set: Option<String>,
     #[command(flatten)]
     place: Place,
 }
@@ -53,7 +56,7 @@ pub fn init(InitArgs { hosts, place }: InitArgs) -> anyhow::Result<()> {
         Some(token) if token.is_for_servers() && token.cluster.hosts == hosts => token,
         Some(other) => return Err(folder.taken(&other.cluster)),
     };
-    set_up(&folder, &token, place.host)?;
+    set_up(&folder, &token, place.host, None)?;
     let for_proxies = Token { cluster: token.cluster.clone(), for_servers: None };
     print_line(&format!(
         "\nOn each other host of the cluster, run this. Keep it secret, because it opens everything:\n\n  \
@@ -62,7 +65,7 @@ pub fn init(InitArgs { hosts, place }: InitArgs) -> anyhow::Result<()> {
     ))
 }
 
-pub fn join(JoinArgs { token, place }: JoinArgs) -> anyhow::Result<()> {
+pub fn join(JoinArgs { token, set, place }: JoinArgs) -> anyhow::Result<()> {
     let given: Token = token.filter(|it| it != "-").map_or_else(read_token, Ok)?.parse()?;
     let folder = Folder::new(place.dir.as_deref())?;
     let token = match folder.token()? {
@@ -78,7 +81,12 @@ pub fn join(JoinArgs { token, place }: JoinArgs) -> anyhow::Result<()> {
         }
         Some(other) => return Err(folder.taken(&other.cluster)),
     };
-    set_up(&folder, &token, place.host)
+    set_up(&folder, &token, place.host, set.as_deref())
+}
+
+/// Each set has a topic of its name.
+fn set_name(name: &str) -> Result<String, String> {
+    proto::topic::validate_topic(name).map(|()| name.to_owned()).map_err(|_| "want letters, digits, `-` or `_`".into())
 }
 
 fn read_token() -> anyhow::Result<String> {
@@ -90,13 +98,18 @@ fn read_token() -> anyhow::Result<String> {
     line.context("no token was given: pass the one that `baton init` has printed")?.context("the standard input")
 }
 
-fn set_up(folder: &Folder, token: &Token, host: Option<Host>) -> anyhow::Result<()> {
-    let (files, units) = match &token.for_servers {
-        Some(keys) => {
+fn set_up(folder: &Folder, token: &Token, host: Option<Host>, set: Option<&str>) -> anyhow::Result<()> {
+    let (files, units) = match (&token.for_servers, set.zip(host.as_ref())) {
+        (Some(keys), Some((set, host))) => {
+            ensure!(!token.cluster.hosts.contains(host), "{host} has a replica of the first set: choose another host");
+            (files::of_broker(&folder.paths, &token.cluster, keys, host, set), &["mqbroker"][..])
+        }
+        (None, Some(_)) => bail!("--set needs the token for servers, and this is the one for proxies"),
+        (Some(keys), None) => {
             let own = own_index(&token.cluster, host)?;
             (files::of_server(&folder.paths, &token.cluster, keys, own), &["mqnamesrv", "mqbroker"][..])
         }
-        None => {
+        (None, None) => {
             let authority = folder.own_authority()?;
             (files::of_proxy(&folder.paths, &token.cluster, &authority, host.as_ref()), &["mqproxy"][..])
         }

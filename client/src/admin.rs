@@ -11,6 +11,7 @@ mod messages;
 mod namesrv;
 mod pages;
 mod planned;
+mod sets;
 
 pub use consumers::{Stacks, Subscription};
 pub use controller::{Elected, Loss};

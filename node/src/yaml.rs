@@ -4,6 +4,7 @@ use crate::properties::nearest;
 use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
@@ -50,6 +51,17 @@ pub fn parse<T: DeserializeOwned + Default>(
         key: it.value,
     });
     Ok((deserialize(text)?, unknown.collect()))
+}
+
+/// For a mapping of lists: the line on which each item of each list begins.
+pub fn lines_of_lists(text: &str) -> BTreeMap<String, Vec<u64>> {
+    let lists: BTreeMap<String, Option<Vec<Spanned<IgnoredAny>>>> = deserialize(text).unwrap_or_default();
+    let lines = |items: Option<Vec<Spanned<_>>>| items.iter().flatten().map(|it| it.referenced.line()).collect();
+    lists.into_iter().map(|(key, items)| (key, lines(items))).collect()
+}
+
+pub fn text(value: &impl serde::Serialize) -> anyhow::Result<String> {
+    Ok(serde_saphyr::to_string(value)?)
 }
 
 fn deserialize<T: DeserializeOwned + Default>(text: &str) -> Result<T, Mistake> {

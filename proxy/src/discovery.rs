@@ -4,7 +4,7 @@ use crate::{Proxy, listeners, observe};
 use forwarding::masters::{Availabilities, Availability, Report, question};
 use futures_util::future::join_all;
 use proto::MASTER_ID;
-use proto::body::{BrokerData, ClusterInfo, PROXY_REPORT};
+use proto::body::{BrokerData, ClusterInfo, DeclaredSets, PROXY_REPORT, SetState, WITH_SETS};
 use proto::code::{request, response};
 use proto::header::WatchRoleResponse;
 use proto::remoting::Frame;
@@ -39,6 +39,7 @@ pub async fn run(proxy: Arc<Proxy>) {
         };
         *proxy.metrics.discovery_problem.lock() = found.as_ref().err().cloned();
         adopt(&proxy, found.unwrap_or_default()).await;
+        forget_retired(&proxy).await;
         let problems = observe::problems_of_setup(&proxy);
         problems.iter().filter(|problem| !logged_problems.contains(*problem)).for_each(|why| tracing::warn!("{why}"));
         logged_problems = problems;
@@ -69,15 +70,40 @@ pub async fn learn_from<'a>(proxy: &Arc<Proxy>, sets: impl Iterator<Item = &'a B
 }
 
 async fn adopt(proxy: &Arc<Proxy>, found: FoundSets) {
-    for (name, FoundSet { replicas, master }) in found {
+    for (name, FoundSet { replicas, master }) in found.into_iter().filter(|it| !proxy.retired.lock().contains(&it.0)) {
         proxy.masters.note(&name, replicas, master);
         proxy.ports.lock().learn(&name);
     }
     listeners::open_set_ports(proxy).await;
 }
 
+pub fn is_served(proxy: &Proxy, set: &BrokerData) -> bool {
+    proxy.config.uses_cluster(&set.cluster) && !proxy.retired.lock().contains(&set.broker_name)
+}
+
+/// Asks the masters. An answer is about the sets of one cluster, so the others stay as they are.
+async fn forget_retired(proxy: &Proxy) {
+    let question = Frame::request(request::BATON_WATCH_ROLE).with_ext(WITH_SETS, true);
+    let ask = async |address: String| {
+        let answer = proxy.client.call(&address, question.clone(), ROLE_TIMEOUT).await.ok()?;
+        proto::json::from_slice::<DeclaredSets>(&answer.body).ok()
+    };
+    let batons = |set: &Availability| set.target().filter(|it| it.epoch().is_some()).map(|it| it.address.clone());
+    let masters: Vec<String> = proxy.environment.availabilities.borrow().values().filter_map(batons).collect();
+    let answers = join_all(masters.into_iter().map(ask).collect::<Vec<_>>()).await;
+    for (set, state) in answers.into_iter().flatten().flatten().collect::<DeclaredSets>() {
+        if state != SetState::Retired {
+            proxy.retired.lock().remove(&set);
+        } else if proxy.retired.lock().insert(set.clone()) {
+            tracing::info!(broker_set = set, "this set is retired, and forgotten");
+            proxy.masters.forget(&set);
+            proxy.ports.lock().forget(&set);
+        }
+    }
+}
+
 fn add(proxy: &Proxy, found: &mut FoundSets, set: &BrokerData) {
-    if proxy.config.uses_cluster(&set.cluster) {
+    if is_served(proxy, set) {
         let known = found.entry(set.broker_name.clone()).or_default();
         known.replicas.extend(set.broker_addrs.values().cloned());
         known.master = known.master.take().or_else(|| set.broker_addrs.get(&MASTER_ID).cloned());

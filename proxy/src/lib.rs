@@ -59,6 +59,8 @@ struct Proxy {
     environment: Environment,
     ports: Mutex<Ports>,
     own_topics: OwnTopics,
+    /// The sets that their clusters have retired. They may still run.
+    retired: Mutex<std::collections::BTreeSet<String>>,
     access_addresses: AccessAddresses,
     listeners: Listeners,
     metrics: Metrics,
@@ -138,6 +140,7 @@ pub async fn start(
         ports: Mutex::new(ports),
         access_addresses: AccessAddresses::parse(&config.remoting.remoting_access_addr).map_err(anyhow::Error::msg)?,
         own_topics: OwnTopics::default(),
+        retired: Mutex::default(),
         metrics: Metrics::new(),
         config,
         client,

@@ -62,6 +62,11 @@ impl Ports {
         !self.known.contains(set) && self.known.insert(set.to_owned())
     }
 
+    /// Its port stays open, and leads nowhere.
+    pub fn forget(&mut self, set: &str) {
+        self.known.remove(set);
+    }
+
     pub fn is_known(&self, set: &str) -> bool {
         self.known.contains(set)
     }

@@ -42,6 +42,7 @@ mod restored_store;
 mod retire;
 mod role_switch;
 mod scenarios;
+mod sets;
 mod signed;
 mod sizes;
 mod slave_reads;

@@ -79,7 +79,6 @@ pub enum Mutant {
     TakesNoAnswerForSilence,
     SuspectsWithinTheLease,
     TakesReconnectionForLeaving,
-    RoutesChangeWithRestarts,
     HidesLostAnswers,
     ProxyMarksNoRepeat,
     LetsUnreadMessagesExpire,
@@ -232,7 +231,6 @@ pub const TOLD: &[Mutant] = &[
     // A broker frees the messages of a consumer whose connection has broken.
     Mutant::TakesReconnectionForLeaving,
     // Brokers count other queues for message groups after a nameserver's restart.
-    Mutant::RoutesChangeWithRestarts,
     // A broker cannot tell that an answer was lost, and renews its messages.
     Mutant::HidesLostAnswers,
     // A proxy repeats a send, and does not tell the new master.

@@ -52,6 +52,8 @@ const TICK_US: u64 = 10_000;
 const PROXY_RESTARTS: u64 = 60;
 const NAMESERVER_RESTARTS: u64 = 60;
 const BREAKS: u64 = 200;
+/// So many have a change of the queues in one set, in the half of the runs that have any.
+const CHANGES: u64 = 100;
 
 pub struct Applications {
     host: NodeId,
@@ -62,6 +64,7 @@ pub struct Applications {
     consumers: Vec<(Link, Consumer)>,
     proxied: Vec<ProxiedProducer>,
     pub order: Order,
+    changes_queues: bool,
     ticks: u64,
 }
 
@@ -89,6 +92,7 @@ impl Applications {
             consumers: (0..CLIENTS_OF_EACH_KIND).map(consumer).collect(),
             proxied,
             order: Order::default(),
+            changes_queues: ctx.mutant.is_none() && ctx.rng.chance(500),
             ticks: 0,
         }
     }
@@ -146,6 +150,7 @@ impl Applications {
         }
         if is_new_second && ctx.now < ctx.profile.faults_until {
             self.strike(ctx);
+            self.change_queues(ctx, brokers);
         }
         if is_new_second {
             self.order.verify_that_no_queue_stands(ctx);
@@ -181,6 +186,28 @@ impl Applications {
             ctx.say(host, format_args!("the connections of {} break", link.client_id));
             link.cut(ctx, now);
         }
+    }
+
+    /// A set gets up to all of its queues for sends, or none as if it retired.
+    fn change_queues(&mut self, ctx: &mut SimContext, brokers: &[Broker]) {
+        let masters: Vec<&Broker> = brokers.iter().filter(|broker| broker.leads().is_some()).collect();
+        if !self.changes_queues || masters.is_empty() || !ctx.rng.chance(CHANGES) {
+            return;
+        }
+        let master = ctx.rng.pick(&masters);
+        let fewest = u64::from(master.set == SetId(0));
+        let topic = CreateTopicRequest {
+            topic: Topic::Fifo.name().to_owned(),
+            read_queue_nums: QUEUES,
+            write_queue_nums: (fewest + ctx.rng.below(QUEUES as u64 + 1 - fewest)) as i32,
+            perm: 6,
+            ..CreateTopicRequest::default()
+        };
+        ctx.say(self.host, format_args!("set {} is to have {} queues", master.set.name(), topic.write_queue_nums));
+        self.order.queues_change();
+        let conn = ctx.connect(self.host, master.node, Port::Main);
+        let request = Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&topic);
+        ctx.send(conn, self.host, Packet::Remoting(Box::new(Frame { opaque: 0, ..request })));
     }
 
     fn create_topic_and_group(&mut self, ctx: &mut SimContext, brokers: &[Broker]) {

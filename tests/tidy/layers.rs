@@ -24,7 +24,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("proxy", &["proto", "node", "forwarding"]),
     ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "archive", "messaging", "forwarding"]),
     ("client", &["proto", "node"]),
-    ("admin", &["proto", "node", "client"]),
+    ("admin", &["proto", "node", "auth", "client"]),
     (
         "baton",
         &["proto", "node", "database", "baton-rocksdb", "controller", "namesrv", "broker", "proxy", "client", "admin"],

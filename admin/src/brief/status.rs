@@ -56,6 +56,7 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
         };
         status.problems.extend(problem);
     }
+    status.problems.extend(admin.absent_sets(&cluster).await.keys().map(|set| format!("{set} is down, and left out")));
     status.problems.extend(status.brokers.is_empty().then(|| "no broker is registered".to_owned()));
     status.problems.dedup();
     print(&if args.common.json { serde_json::to_string(&status)? + "\n" } else { status.text() })?;

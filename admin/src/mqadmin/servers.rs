@@ -57,7 +57,15 @@ impl Servers {
             (Servers::Nameservers, _) => context.admin.namesrv().to_vec(),
             (Servers::Controllers, _) => client::nameservers(given.required("a")),
             (_, Some(address)) => client::Admin::check_address(address).map(|()| vec![address.to_owned()])?,
-            (_, None) => return self.of_clusters(&context.admin.cluster_info().await?, given),
+            (_, None) => {
+                let info = context.admin.cluster_info().await?;
+                let (mut found, cluster) =
+                    (self.of_clusters(&info, given)?, given.get("c").filter(|it| !it.is_empty()));
+                let mut absent = context.admin.absent_sets(&info).await;
+                absent.retain(|_, of| cluster.is_none_or(|cluster| cluster == of));
+                found.missing.extend(absent.keys().map(|set| super::absent_sets::down(set)));
+                return Ok(found);
+            }
         };
         let servers = addresses.into_iter().map(|address| Server { address, ..Server::default() });
         Ok(Found { servers: servers.collect(), missing: Vec::new() })

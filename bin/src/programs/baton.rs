@@ -5,7 +5,7 @@ use crate::setup::rotation::rotate_secret;
 use crate::setup::run::{RunArgs, run};
 use crate::setup::{self, InitArgs, JoinArgs};
 use crate::{finish, parse};
-use admin::brief::{self, HealthArgs, SendArgs, StatusArgs, TailArgs};
+use admin::brief::{self, ApplyArgs, ExportArgs, HealthArgs, SendArgs, StatusArgs, TailArgs};
 use admin::mqbench::args::{DemoArgs, DownArgs, UpArgs};
 use admin::mqbench::demo;
 use std::process::ExitCode;
@@ -16,12 +16,16 @@ pub enum Args {
     Dev(DevArgs),
     /// Set up and start the first host of a production cluster, and print the tokens for the others
     Init(InitArgs),
-    /// Set up and start another host of that cluster, or a proxy on an application's host
+    /// Set up and start another host of that cluster, a replica of a further broker set, or a proxy on an application's host
     Join(JoinArgs),
     /// Start the servers of a folder that `init --dir` or `join --dir` has written
     Run(RunArgs),
     /// Give all servers of the cluster a new secret, while they run
     RotateSecret,
+    /// Make the cluster's topics, groups and users match a file
+    Apply(ApplyArgs),
+    /// Print the cluster's topics, groups and users as such a file, without passwords
+    Export(ExportArgs),
     /// Send a message, or each line of the standard input
     Send(SendArgs),
     /// Print the last messages of a topic, and those that follow
@@ -49,6 +53,8 @@ pub fn main() -> ExitCode {
             Args::Join(args) => done(setup::join(args)),
             Args::Run(args) => done(block_on(run(args))),
             Args::RotateSecret => done(block_on(rotate_secret())),
+            Args::Apply(args) => done(block_on(brief::apply(args))),
+            Args::Export(args) => done(block_on(brief::export(args))),
             Args::Send(args) => done(block_on(brief::send(args))),
             Args::Tail(args) => done(block_on(brief::tail(args))),
             Args::Status(args) => done(block_on(brief::status(args))),

@@ -15,6 +15,7 @@ pub const PROXY: &str = "proxy.conf";
 const TRUST: &str = "ca.pem";
 
 const CLUSTER_NAME: &str = "baton";
+const FIRST_SET: &str = "broker-a";
 const NAMESERVER_PORT: u16 = 9876;
 const CONTROLLER_PORT: u16 = 9878;
 
@@ -53,20 +54,22 @@ fn bind(host: &Host) -> String {
     if host.is_loopback() { format!("bindAddress={host}\n") } else { String::new() }
 }
 
-/// For the host with this index.
-pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize) -> Vec<File> {
-    let (files, data, host) = (paths.files.display(), paths.data.display(), &cluster.hosts[own]);
-    let (nameservers, controllers) = (addresses(cluster, NAMESERVER_PORT), addresses(cluster, CONTROLLER_PORT));
-    let member = |(index, host): (usize, &Host)| format!("n{index}-{}", host.with_port(CONTROLLER_PORT));
-    let members = cluster.hosts.iter().enumerate().map(member).collect::<Vec<_>>().join(";");
-    let (bind, tls) = (bind(host), tls(paths, Some(host)));
-    let (ServerKeys { secret, admin_password, .. }, proxy_password) = (keys, &cluster.proxy_password);
-    let access = format!(
+fn access(paths: &Paths, host: &Host) -> String {
+    let (files, bind, tls) = (paths.files.display(), bind(host), tls(paths, Some(host)));
+    format!(
         "{bind}secretFile={files}/{SECRET}\n\
          authenticationEnabled=true\n\
          tls.server.mode=enforcing\n\
          {tls}"
-    );
+    )
+}
+
+/// For the host with this index.
+pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize) -> Vec<File> {
+    let (data, host, nameservers) = (paths.data.display(), &cluster.hosts[own], addresses(cluster, NAMESERVER_PORT));
+    let member = |(index, host): (usize, &Host)| format!("n{index}-{}", host.with_port(CONTROLLER_PORT));
+    let members = cluster.hosts.iter().enumerate().map(member).collect::<Vec<_>>().join(";");
+    let access = access(paths, host);
     let nameserver = format!(
         "{HEADING}\n\
          rocketmqHome={data}\n\
@@ -77,10 +80,19 @@ pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize
          controllerStorePath={data}/controller\n\
          {access}"
     );
+    let mut files = of_broker(paths, cluster, keys, host, FIRST_SET);
+    files.push(private(NAMESERVER, nameserver));
+    files
+}
+
+pub fn of_broker(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, host: &Host, set: &str) -> Vec<File> {
+    let (data, access) = (paths.data.display(), access(paths, host));
+    let (nameservers, controllers) = (addresses(cluster, NAMESERVER_PORT), addresses(cluster, CONTROLLER_PORT));
+    let (ServerKeys { secret, admin_password, .. }, proxy_password) = (keys, &cluster.proxy_password);
     let broker = format!(
         "{HEADING}\n\
          brokerClusterName={CLUSTER_NAME}\n\
-         brokerName=broker-a\n\
+         brokerName={set}\n\
          brokerIP1={host}\n\
          namesrvAddr={nameservers}\n\
          enableControllerMode=true\n\
@@ -105,7 +117,6 @@ pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize
         private(AUTHORITY, authority.pem()),
         File { name: TRUST, text: certificate_pem(&cluster.certificate), is_public: true },
         private(PROFILE, profile),
-        private(NAMESERVER, nameserver),
         private(BROKER, broker),
     ]
 }

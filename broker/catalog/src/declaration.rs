@@ -281,6 +281,7 @@ impl Declaration {
         DeclarationSummary {
             sets: self.sets(),
             on_every_set: self.names(Kind::Topic).filter(is_on_every_set).map(ToString::to_string).collect(),
+            own_users: Default::default(),
             differences: self.entries().filter_map(parties).collect(),
         }
     }

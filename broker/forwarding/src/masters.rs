@@ -72,6 +72,12 @@ impl Masters {
         self.publish(name, &mut set.view);
     }
 
+    /// For a set that is retired.
+    pub fn forget(&self, name: &str) {
+        self.sets.lock().remove(name);
+        self.published.send_if_modified(|all| all.remove(name).is_some());
+    }
+
     /// Returns whether the replica is still to be watched.
     fn on_report(&self, replica: &Replica, report: Report) -> bool {
         let mut sets = self.sets.lock();

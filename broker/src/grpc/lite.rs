@@ -40,8 +40,19 @@ pub async fn subscribe(arrival: Arrival, request: v2::SyncLiteSubscriptionReques
         masters.insert(set.clone(), master(&session, Target { set: &set, topic }).await);
     }
     tell_masters(&session, subscription.clone()).await?;
+    tell_other_sets(&session, &subscription).await;
     remember(&session, subscription, masters);
     Ok(())
+}
+
+/// Some SDKs make the call only at the broker that they were given, and receive at each set.
+async fn tell_other_sets(session: &Session, subscription: &LiteSubscription) {
+    let topic = &subscription.topic;
+    let (Ok(sets), Ok(told)) = (session.cluster.sets(topic).await, sets_reached(session, topic).await) else { return };
+    let request = LiteSubscriptionRequest { subscription_set: vec![subscription.clone()] };
+    for set in sets.iter().filter(|set| !told.contains(&set.name) && !session.cluster.is_in_trouble(set)) {
+        let _or_in_30_s = session.perform(Target { set: &set.name, topic }, &request).await;
+    }
 }
 
 /// `masters` have heard of this change. One that has missed earlier ones still has to be told all.

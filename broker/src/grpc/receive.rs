@@ -103,9 +103,12 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     session.joins(group);
     session.subscribes(topic, &filter);
     let sets_to_read: Vec<&BrokerSet> = match named {
-        // A simple consumer of lite topics asks only the first broker of its route.
-        Some(set) if !is_lite || request.auto_renew => vec![set],
-        _ if is_lite => sets.iter().filter(|set| set.read_queues > 0 || Some(*set) == named).collect(),
+        Some(set) if request.auto_renew => vec![set],
+        // A simple consumer asks one broker at a time, and must not wait there while another set has messages.
+        _ if is_lite || named.is_some() => sets
+            .iter()
+            .filter(|set| Some(*set) == named || (set.read_queues > 0 && !cluster.is_in_trouble(set)))
+            .collect(),
         _ => return Err(internal(format!("the route of {topic} has no broker `{}` at present", printable(broker)))),
     };
     if let Some(set) = named {

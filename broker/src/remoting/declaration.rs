@@ -6,13 +6,14 @@ use crate::wire::{Handled, HandledNow, body, json, refuse, success};
 use catalog::Settings;
 use messaging::Broker;
 use messaging::settings::Declaring;
-use proto::body::{DeclareSetRequest, SetState};
+use proto::body::{DeclarationSummary, DeclareSetRequest, SetState};
 use proto::code::response;
 use proto::remoting::Frame;
 use std::sync::Arc;
 
 pub(super) fn summary(broker: &Broker, _: &Frame) -> HandledNow {
-    Ok(json(&broker.catalog.settings().declaration.summary()))
+    let own_users = broker.config.init_users().unwrap_or_default().into_iter().filter_map(|it| it.username).collect();
+    Ok(json(&DeclarationSummary { own_users, ..broker.catalog.settings().declaration.summary() }))
 }
 
 pub(super) fn set_state(broker: &Arc<Broker>, command: &Frame) -> Handled {

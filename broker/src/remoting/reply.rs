@@ -20,6 +20,8 @@ use std::time::Duration;
 
 /// How long a requester may take to confirm a reply. A replier waits as long by default.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// Marks a reply that another set could not deliver.
+const PASSED_ON: &str = "batonPassedOn";
 
 pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let push = push_request(server, connection, &command);
@@ -27,6 +29,12 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
     let (server, connection) = (server.clone(), connection.clone());
     later(async move {
         let (broker, pushed) = (&server.broker, push_to_requester(&server, push).await);
+        if pushed.is_err()
+            && !command.ext.contains_key(PASSED_ON)
+            && let Some(answer) = ask_other_sets(&server, &command).await
+        {
+            return Ok(answer);
+        }
         // Every user may reply, also one that may write nothing.
         let has_policies = broker.config.authorization_enabled || broker.config.acl_enable;
         let is_stored = broker.live().store_reply_message_enable && !has_policies;
@@ -46,15 +54,34 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
     })
 }
 
+/// A replier chooses any set of the cluster, and a requester is connected only to those that have its topic.
+async fn ask_other_sets(server: &Server, reply: &Frame) -> Option<Frame> {
+    let config = &server.broker.config;
+    let sets = server.topology.sets(&server.broker, &topic::reply_topic(&config.broker_cluster_name)).await.ok()?;
+    let (client, mut calls) = (server.client_for_forwarding(), Vec::<BoxFuture<'_, Result<Frame, ()>>>::new());
+    let request = Frame::request(request::SEND_REPLY_MESSAGE_V2).with_header(&read_header(reply).ok()?);
+    let request = request.with_ext(PASSED_ON, true).with_body(reply.body.clone());
+    for master in sets.iter().filter(|set| set.name != config.broker_name).filter_map(|set| set.master.as_ref()) {
+        let call = client.call(master, request.clone(), PUSH_TIMEOUT);
+        calls.push(Box::pin(async { call.await.ok().filter(|answer| answer.code == response::SUCCESS).ok_or(()) }));
+    }
+    if calls.is_empty() { None } else { select_ok(calls).await.ok().map(|(answer, _)| answer) }
+}
+
+fn read_header(command: &Frame) -> Result<SendMessageRequest, Frame> {
+    match command.code {
+        request::SEND_REPLY_MESSAGE => {
+            SendMessageRequest::read_v1(&command.ext).map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))
+        }
+        _ => header(command),
+    }
+}
+
 /// Checks a reply. Returns its queue, and the request that gives it to the requester.
 fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) -> Result<(i32, Frame), Frame> {
     let broker = &server.broker;
     let born_host = forward_header(connection, command)?.map_or(connection.peer, |it| it.born_host);
-    let reply: SendMessageRequest = match command.code {
-        request::SEND_REPLY_MESSAGE => SendMessageRequest::read_v1(&command.ext)
-            .map_err(|error| refuse(response::SYSTEM_ERROR, error.to_string()))?,
-        _ => header(command)?,
-    };
+    let reply = read_header(command)?;
     topic::validate_topic(&reply.topic).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if broker.catalog.settings().topics.get(&reply.topic).is_none() {
         return Err(refusal(topic_missing(&reply.topic)));

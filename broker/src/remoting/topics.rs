@@ -11,8 +11,8 @@ use catalog::{Change, Settings, attributes, topics};
 use messaging::settings::{Declaring, check_order_stays, check_queues_stay_read};
 use messaging::{Broker, topic_missing};
 use proto::body::{
-    CHECK_ONLY, DataVersion, GroupList, MessageQueue, ON_EVERY_SET, TopicConfig, TopicConfigSerializeWrapper,
-    TopicList, TopicOffset, TopicStatsTable,
+    CHECK_ONLY, DataVersion, GroupList, MessageQueue, ON_EVERY_SET, PLACED_ON, TopicConfig,
+    TopicConfigSerializeWrapper, TopicList, TopicOffset, TopicStatsTable,
 };
 use proto::code::response;
 use proto::header::{
@@ -194,7 +194,9 @@ pub(super) fn changed(
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetTopicConfigRequest = header(command)?;
     let settings = broker.catalog.settings();
-    settings.topics.config(&request.topic).map(json).ok_or_else(|| refusal(topic_missing(&request.topic)))
+    let answer = json(settings.topics.config(&request.topic).ok_or_else(|| refusal(topic_missing(&request.topic)))?);
+    let Some(topic) = settings.declaration.topic(&request.topic) else { return Ok(answer) };
+    Ok(answer.with_ext(PLACED_ON, Vec::from_iter(settings.declaration.placements(topic).map(|it| it.0)).join(",")))
 }
 
 /// Answers the whole table, or with `topicSeq` a page of it. If the table has changed since the last page, the first

@@ -2,7 +2,7 @@
 
 use crate::Millis;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Most bytes of the entries in one request or answer, and so in one Raft entry. An election waits behind it.
@@ -75,8 +75,10 @@ pub enum SetState {
 pub const WITH_SETS: &str = "batonWithSets";
 /// With this field DELETE_TOPIC_IN_BROKER (215) is for all sets of the cluster, also for those that are away.
 pub const IN_ALL_SETS: &str = "batonInAllSets";
-/// With this field the topics of UPDATE_AND_CREATE_TOPIC_LIST (18) are also for each set that joins later.
+/// Says whether the topics of UPDATE_AND_CREATE_TOPIC_LIST (18) are also for each set that joins later.
 pub const ON_EVERY_SET: &str = "batonOnEverySet";
+/// In the answer to GET_TOPIC_CONFIG (351): the declared sets of the topic, separated by commas.
+pub const PLACED_ON: &str = "batonPlacedOn";
 /// With this field a list of topics or groups is checked, and nothing is changed.
 pub const CHECK_ONLY: &str = "batonCheckOnly";
 
@@ -97,7 +99,9 @@ pub struct DeclareSetRequest {
 pub struct DeclarationSummary {
     pub sets: DeclaredSets,
     /// The topics that each new set gets.
-    pub on_every_set: Vec<String>,
+    pub on_every_set: BTreeSet<String>,
+    /// The users that the broker's file names. They cannot be deleted.
+    pub own_users: BTreeSet<String>,
     /// What the sets disagree about, such as `user/shop`, with the sets that agree among themselves.
     pub differences: BTreeMap<String, Vec<Vec<String>>>,
 }

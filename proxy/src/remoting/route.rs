@@ -44,7 +44,7 @@ async fn cluster(proxy: &Arc<Proxy>, client: Arrival, body: &[u8]) -> Result<Vec
 }
 
 fn entrance(proxy: &Proxy, client: Arrival, set: &BrokerData) -> Result<Option<Entrance>, String> {
-    if !proxy.config.uses_cluster(&set.cluster) {
+    if !discovery::is_served(proxy, set) {
         return Ok(None);
     }
     let port = proxy.ports.lock().of(&set.broker_name)?;

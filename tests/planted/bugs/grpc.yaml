@@ -164,29 +164,54 @@
       sound: places_without_group(session, topic, sets, &first.id, relayed)
       faulty: places_without_group(session, topic, sets, &first.id, relayed).into_iter().take(1).collect()
 
-- name: StaleViewPlacesGroups
-  what: a broker places a message group by the queues that its topic once had
-  test: grpc::tests::two_sets::after_a_topic_has_grown_all_sends_of_a_group_use_the_new_queues
+- name: OldLayoutTakesSends
+  what: a broker that has not heard of new queues still gets a message group into its old one
+  test: declaration::tests::a_message_group_moves_when_its_old_set_has_closed_and_is_read_when_that_is_finished
   edits:
-    - file: broker/src/peers/topology.rs
-      sound: is_trusted || !view.is_answered
-      faulty: 'true'
+    - file: broker/catalog/src/declaration/layout.rs
+      sound: last.number == layout
+      faulty: last.number >= layout
 
-- name: AbsentSetIsForgotten
-  what: a broker takes the message groups of a set that has only just left
-  test: grpc::tests::two_sets::no_broker_takes_the_groups_of_a_set_that_has_just_left
+- name: GroupMovesBeforeItsSetCloses
+  what: a message group goes to its new queue while its old set still takes its sends
+  test: declaration::tests::a_message_group_moves_when_its_old_set_has_closed_and_is_read_when_that_is_finished
   edits:
-    - file: broker/src/peers/topology/view.rs
-      sound: absent_for < QUEUES_KEPT
+    - file: broker/catalog/src/declaration/layout.rs
+      after: pub fn layout_for
+      sound: '!layout.closed.contains_key(set)'
       faulty: 'false'
 
-- name: EmptyNameserverFailsSends
-  what: a nameserver that has started again makes a broker forget a topic
-  test: grpc::tests::two_sets::a_nameserver_that_has_started_again_fails_no_send
+- name: PopPassesTheBarrier
+  what: a message is delivered while an earlier one of its group waits in another queue
+  test: sets::a_message_waits_for_the_earlier_ones_of_its_group_in_another_queue
   edits:
-    - file: broker/src/peers/topology.rs
-      sound: View::after_check(now, before.as_ref(), routed, &remembered, own.as_ref())
-      faulty: View::after_check(now, before.as_ref(), routed, &[], None)
+    - file: broker/messaging/src/consume/pop/read.rs
+      sound: self.barrier(broker, &queue).unwrap_or(i64::MAX)
+      faulty: i64::MAX
+
+- name: AbsentSetIsForgotten
+  what: a broker takes the message groups of a set that is down
+  test: sets::the_message_groups_of_a_set_that_is_down_stay_there_until_it_is_given_up
+  edits:
+    - file: broker/catalog/src/declaration.rs
+      sound: self.state(set) == Some(SetState::Retired)
+      faulty: set == "broker-b"
+
+- name: JoiningSetWidensRights
+  what: a set that joins takes a user that it never had
+  test: declaration::tests::a_set_that_brings_tables_along_widens_no_right
+  edits:
+    - file: broker/catalog/src/declaration/agreement.rs
+      sound: '*value == own || !insists'
+      faulty: 'true'
+
+- name: TopicIsDeletedTwice
+  what: a deletion that is not confirmed yet takes the topic that was created again
+  test: declaration::tests::a_topic_is_deleted_once_and_never_because_an_entry_lacks_it
+  edits:
+    - file: broker/catalog/src/declaration/follow.rs
+      sound: '!was_deleted'
+      faulty: 'true'
 
 - name: TransactionEndsInAnyTopic
   what: the rights for one topic end a transaction of another

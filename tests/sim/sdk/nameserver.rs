@@ -1,12 +1,9 @@
 //! A nameserver that routes the topic of message groups, and those of the ledger. It starts empty, and brokers register
 //! one after another.
-//!
-//! Brokers remember a topic's sets only in memory. So while a whole set starts again, this one knows every live broker.
 
 use super::QUEUES;
 use crate::broker::Broker;
 use crate::ctx::{NodeId, SimContext};
-use crate::mutants::Mutant;
 use crate::net::ConnId;
 use crate::packet::{Packet, SetId};
 use crate::records::Topic;
@@ -18,13 +15,10 @@ use std::collections::BTreeSet;
 
 /// In so many of 1,000 ticks a live broker registers that is not registered.
 const REGISTRATIONS: u64 = 8;
-/// How long a set that has started again takes to learn of the others.
-const LEARNED_WITHIN_US: u64 = 2_000_000;
 
 pub struct Nameserver {
     node: NodeId,
     down_until: u64,
-    complete_until: u64,
     lives: u32,
     registered: BTreeSet<usize>,
     has_known_all_sets: bool,
@@ -32,14 +26,7 @@ pub struct Nameserver {
 
 impl Nameserver {
     pub fn new(node: NodeId) -> Nameserver {
-        Nameserver {
-            node,
-            down_until: 0,
-            complete_until: 0,
-            lives: 0,
-            registered: BTreeSet::new(),
-            has_known_all_sets: false,
-        }
+        Nameserver { node, down_until: 0, lives: 0, registered: BTreeSet::new(), has_known_all_sets: false }
     }
 
     /// Before that the topic is still being created, and message groups would move.
@@ -48,7 +35,7 @@ impl Nameserver {
     }
 
     pub fn restart(&mut self, ctx: &mut SimContext) {
-        if self.has_known_all_sets && ctx.now >= self.complete_until {
+        if self.has_known_all_sets {
             ctx.say(self.node, format_args!("restarts"));
             ctx.hang_up(self.node);
             ctx.net.hosts[self.node.0].life = None;
@@ -58,11 +45,7 @@ impl Nameserver {
     }
 
     pub fn on_tick(&mut self, ctx: &mut SimContext, brokers: &[Broker]) {
-        if ctx.sets().any(|set| brokers.iter().all(|broker| broker.set != set || broker.process.is_none())) {
-            self.complete_until = ctx.now + LEARNED_WITHIN_US;
-        }
-        let is_complete = ctx.now < self.complete_until;
-        if ctx.now < self.down_until && !is_complete {
+        if ctx.now < self.down_until {
             return;
         }
         if ctx.net.hosts[self.node.0].life.is_none() {
@@ -72,7 +55,7 @@ impl Nameserver {
         for broker in brokers {
             if broker.process.is_none() {
                 self.registered.remove(&broker.index);
-            } else if self.lives == 1 || is_complete || ctx.rng.chance(REGISTRATIONS) {
+            } else if self.lives == 1 || ctx.rng.chance(REGISTRATIONS) {
                 self.registered.insert(broker.index);
             }
         }
@@ -99,10 +82,8 @@ impl Nameserver {
                 broker_addrs,
                 ..Default::default()
             });
-            let forgets_a_queue = ctx.is(Mutant::RoutesChangeWithRestarts) && self.lives.is_multiple_of(2);
-            let write_queue_nums = QUEUES - i32::from(forgets_a_queue);
             let queues = match Topic::named(topic) {
-                Some(Topic::Fifo) => Some((QUEUES, write_queue_nums)),
+                Some(Topic::Fifo) => Some((QUEUES, QUEUES)),
                 Some(Topic::Ledger) => master.queues_of(topic).map(|queues| (queues, queues)),
                 _ => None,
             };

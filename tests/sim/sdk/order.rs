@@ -1,7 +1,8 @@
 //! What applications with message groups rely on, reported as `fifo`.
 //!
-//! - A message group has one queue, and its acknowledged messages are first delivered in the order of their sends.
-//! - No two batches of a queue are worked on within the invisible time of the first. If the broker could know that the
+//! - The acknowledged messages of a message group are first delivered in the order of their sends. It has one queue
+//!   unless the topic changes.
+//! - No two batches of a queue or a message group are worked on within the invisible time of the first. If the broker could know that the
 //!   first has arrived, and no broker has failed and no master changed since, that holds for as long as the
 //!   work takes.
 //! - No queue with acknowledged messages stands.
@@ -51,6 +52,7 @@ pub struct Received {
 struct Held {
     consumer: usize,
     queue: Queue,
+    groups: BTreeSet<usize>,
     received_at: u64,
     /// Whether the consumer's next receive may have failed, so that no broker has learned of the arrival.
     is_unconfirmed: bool,
@@ -63,6 +65,8 @@ pub struct Tally {
     pub batches: usize,
     /// Batches that were kept beyond their invisible time.
     pub renewed: usize,
+    /// Deliveries from another queue than that of their message group's last one.
+    pub moved: usize,
 }
 
 #[derive(Default)]
@@ -82,6 +86,7 @@ pub struct Order {
     brokers_troubled_until: u64,
     /// The newest epoch that a master of each set has had.
     epochs: BTreeMap<SetId, Epoch>,
+    have_queues_changed: bool,
     pub tally: Tally,
 }
 
@@ -113,6 +118,10 @@ impl Order {
         }
     }
 
+    pub fn queues_change(&mut self) {
+        self.have_queues_changed = true;
+    }
+
     pub fn link_was_troubled(&mut self, consumer: usize, at: u64) {
         for held in self.held.values_mut().filter(|held| held.consumer == consumer) {
             held.is_unconfirmed |= (held.received_at..held.received_at + UNDER_WAY_US).contains(&at);
@@ -124,11 +133,13 @@ impl Order {
         let Received { consumer, queue, messages, is_unconfirmed } = received;
         let first = messages[0] - FIRST_NUMBER;
         ctx.say(host(ctx), format_args!("consumer-{consumer} gets {} from {queue:?}, first {first}", messages.len()));
-        self.verify_that_nobody_else_holds(ctx, consumer, queue);
+        let groups = messages.iter().map(|number| self.groups[(number - FIRST_NUMBER) as usize]).collect();
+        self.verify_that_nobody_else_holds(ctx, consumer, queue, &groups);
         for number in messages {
             let group = self.groups[(number - FIRST_NUMBER) as usize];
             let before = self.queues.insert(group, queue).unwrap_or(queue);
-            if before != queue {
+            self.tally.moved += usize::from(before != queue);
+            if before != queue && !self.have_queues_changed {
                 ctx.fail("fifo", format!("group {group} is in {before:?} and in {queue:?}"));
             }
             self.awaited.remove(&number);
@@ -139,7 +150,7 @@ impl Order {
             }
         }
         self.tally.batches += 1;
-        let held = Held { consumer, queue, received_at: ctx.now, is_unconfirmed };
+        let held = Held { consumer, queue, groups, received_at: ctx.now, is_unconfirmed };
         self.held.insert(self.tally.batches, held);
         self.tally.batches
     }
@@ -163,8 +174,14 @@ impl Order {
         }
     }
 
-    fn verify_that_nobody_else_holds(&self, ctx: &mut SimContext, consumer: usize, queue: Queue) {
-        for held in self.held.values().filter(|held| held.queue == queue) {
+    fn verify_that_nobody_else_holds(
+        &self,
+        ctx: &mut SimContext,
+        consumer: usize,
+        queue: Queue,
+        groups: &BTreeSet<usize>,
+    ) {
+        for held in self.held.values().filter(|held| held.queue == queue || !held.groups.is_disjoint(groups)) {
             let has_run_out = ctx.now + UNDER_WAY_US + skew_us(ctx) >= held.received_at + 1_000 * INVISIBLE_MS;
             let may_be_unrenewed = held.is_unconfirmed || self.brokers_troubled_until > held.received_at;
             if has_run_out && may_be_unrenewed {
@@ -181,8 +198,8 @@ impl Order {
     pub fn verify_that_no_queue_stands(&self, ctx: &mut SimContext) {
         for (number, acknowledged_at) in &self.awaited {
             let queue = self.queues.get(&self.groups[(number - FIRST_NUMBER) as usize]);
-            // The queue of a group that was never delivered is not known.
-            let is_meant = |other: &Queue| queue.is_none_or(|queue| queue == other);
+            // The queue of a group that was never delivered is not known. After a change one waits for others.
+            let is_meant = |other: &Queue| self.have_queues_changed || queue.is_none_or(|queue| queue == other);
             let worked_at = self.worked_at.iter().filter(|(other, _)| is_meant(other)).map(|(_, time)| *time);
             let since = worked_at.fold(*acknowledged_at, u64::max);
             if ctx.now > since + LONGEST_STAND_US && !self.held.values().any(|held| is_meant(&held.queue)) {

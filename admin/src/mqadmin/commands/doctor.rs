@@ -21,6 +21,7 @@ pub(super) const DOCTOR: Command = Command {
             CONTROLLER_GET_SYNC_STATE_DATA,
             GET_CONTROLLER_CONFIG,
             GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+            BATON_DECLARATION,
         ],
         &async |context, _| {
             let findings = rules::diagnose(&facts::gather(context).await?);

@@ -1,9 +1,10 @@
 //! `retireSet`: leads producers away from a broker set, and waits until all that it holds has been consumed.
 //!
 //! ```text
-//! routes lose the write permission ─▶ wait until nothing is left ─▶ the brokers refuse sends ─▶ look once more
+//! Retiring: no route leads there ─▶ wait until nothing is left ─▶ Retired: sends are refused ─▶ look once more
 //! ```
-//! The brokers go on taking sends until then. So no send with an old route fails, and consumers can retry.
+//! The brokers go on taking sends until then. So no send with an old route fails, and consumers can retry. The cluster's
+//! declaration has the state. Without one the nameservers and the files of the running replicas stand in for it.
 
 use super::planned::duration_in;
 use super::settings::write_perm;
@@ -13,15 +14,16 @@ use crate::mqadmin::servers::{Found, Replicas};
 use crate::mqadmin::table::{Layout, cells};
 use crate::mqadmin::{Context, note, print};
 use anyhow::{Context as _, bail, ensure};
-use proto::body::{Backlog, BacklogKind, BacklogPart, BrokerData, ClusterInfo};
-use proto::code::request;
+use proto::body::{Backlog, BacklogKind, BacklogPart, BrokerData, ClusterInfo, DeclareSetRequest, SetState};
+use proto::code::{request, response};
 use proto::remoting::Frame;
-use proto::topic::{group_of, is_system_topic, perm};
+use proto::topic::{DLQ_PREFIX, group_of, is_system_topic, perm};
 use proto::{MASTER_ID, Offset};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const FAILOVER: Duration = Duration::from_secs(15);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
 
 pub(super) const RETIRE: Command = Command {
@@ -31,13 +33,17 @@ pub(super) const RETIRE: Command = Command {
         Opt::value("b", "brokerName", "the broker set").required(),
         Opt::value("w", "within", "give up after so long, e.g. 90s, 10m, 2h").or("10m"),
         Opt::value("r", "routeAge", "how long producers keep a route; RocketMQ's read it every 30 s").or("35s"),
-        Opt::flag("u", "ignoreUnread", "do not wait for topics in which no group has an offset, such as dead letters"),
+        Opt::flag("u", "ignoreUnread", "do not wait for topics in which no group has an offset"),
+        Opt::flag("k", "keep", "end a retirement: the set serves again"),
+        Opt::flag("l", "lost", "the set is gone for good, with all that it holds: retire it at once"),
     ],
     action: Action::of(
         &[
             request::GET_BROKER_CLUSTER_INFO,
             request::GET_ALL_TOPIC_CONFIG,
             request::BATON_BACKLOG,
+            request::BATON_DECLARE_SET,
+            request::BATON_MOVE_DEAD_LETTERS,
             request::WIPE_WRITE_PERM_OF_BROKER,
             request::UPDATE_BROKER_CONFIG,
         ],
@@ -52,6 +58,16 @@ async fn retire(context: &Context, given: &Given) -> anyhow::Result<()> {
     let within = duration_in("w", given.required("w"))?;
     let route_age = duration_in("r", given.required("r"))?;
     let cluster = context.admin.cluster_info().await?;
+    let keeper = Keeper::of(context, &cluster, name).await;
+    if given.has("k") {
+        keeper.set(context, given, SetState::Serving).await?;
+        return print(&format!("broker set {name} serves again\n"));
+    }
+    if given.has("l") {
+        ensure!(!cluster.broker_addr_table.contains_key(name), "broker set {name} runs: retire it without --lost");
+        keeper.set(context, given, SetState::Retired).await?;
+        return print(&format!("broker set {name} is retired. Its message groups go on in other sets\n"));
+    }
     let set = set_in(&cluster, name)?;
     let orphans = topics_without_other_sets(context, &cluster, set).await?;
     ensure!(
@@ -62,15 +78,18 @@ async fn retire(context: &Context, given: &Given) -> anyhow::Result<()> {
     );
     // RocketMQ's broker does not know this request. Find that out before anything is changed.
     backlog(context, given).await?;
-    write_perm(context, given, request::WIPE_WRITE_PERM_OF_BROKER, "wipe").await?;
+    keeper.set(context, given, SetState::Retiring).await?;
     let began = Instant::now();
     let deadline = began + within.max(route_age);
-    wait_until_empty(context, given, began + route_age, deadline).await?;
-    // The last send that an old route brings has to be found, too.
-    set_retired(context, name, true).await?;
-    if let Err(error) = wait_until_empty(context, given, began, deadline).await {
-        set_retired(context, name, false).await?;
-        return Err(error);
+    loop {
+        wait_until_empty(context, given, began + route_age, deadline).await?;
+        // The last send that an old route brings has to be found, too.
+        keeper.set(context, given, SetState::Retired).await?;
+        tokio::time::sleep(LOOK_AGAIN).await;
+        if backlog(context, given).await.is_ok_and(|it| it.is_complete && it.parts.is_empty()) {
+            break;
+        }
+        keeper.set(context, given, SetState::Retiring).await?;
     }
     print(&format!("broker set {name} is retired: it takes no sends, and holds nothing. Its brokers can be stopped\n"))
 }
@@ -111,8 +130,18 @@ async fn backlog(context: &Context, given: &Given) -> anyhow::Result<Backlog> {
     let cluster = context.admin.cluster_info().await?;
     let master = master_of(set_in(&cluster, given.required("b"))?)?;
     let mut backlog: Backlog = context.admin.body(master, Frame::request(request::BATON_BACKLOG)).await?;
-    backlog.parts.retain(|part| part.kind != BacklogKind::Unread || !given.has("u"));
+    backlog.parts.retain(|part| part.kind != BacklogKind::Unread || is_dead_letters(part) || !given.has("u"));
     Ok(backlog)
+}
+
+fn is_dead_letters(part: &BacklogPart) -> bool {
+    part.kind == BacklogKind::Unread && part.topic.starts_with(DLQ_PREFIX)
+}
+
+async fn move_dead_letters(context: &Context, given: &Given) -> anyhow::Result<()> {
+    let cluster = context.admin.cluster_info().await?;
+    let master = master_of(set_in(&cluster, given.required("b"))?)?;
+    Ok(context.admin.succeed(master, Frame::request(request::BATON_MOVE_DEAD_LETTERS)).await.map(drop)?)
 }
 
 /// Waits for two empty backlogs with the same log, the second one not before `earliest`. A failover does not end it.
@@ -123,10 +152,13 @@ async fn wait_until_empty(
     deadline: Instant,
 ) -> anyhow::Result<()> {
     let mut empty_at: Option<Offset> = None;
-    let mut noted_at = Instant::now();
+    let (mut noted_at, mut unmoved) = (Instant::now(), None);
     loop {
         let asked_at = Instant::now();
         let answer = backlog(context, given).await;
+        if answer.iter().flat_map(|backlog| &backlog.parts).any(is_dead_letters) {
+            move_dead_letters(context, given).await.unwrap_or_else(|error| unmoved = Some(error));
+        }
         let empty = answer.as_ref().ok().filter(|backlog| backlog.is_complete && backlog.parts.is_empty());
         let before = std::mem::replace(&mut empty_at, empty.map(|backlog| backlog.log_end));
         if empty_at.is_some() && empty_at == before && asked_at >= earliest {
@@ -134,6 +166,7 @@ async fn wait_until_empty(
         }
         let needs_second_look = empty_at.is_some() && before.is_none();
         if asked_at >= deadline && !needs_second_look {
+            unmoved.inspect(|error| note(&format!("{error:#}")));
             return give_up(context, given.required("b"), &answer?.parts);
         }
         if noted_at.elapsed() >= PROGRESS_PERIOD {
@@ -151,7 +184,7 @@ async fn wait_until_empty(
 }
 
 fn give_up(context: &Context, name: &str, parts: &[BacklogPart]) -> anyhow::Result<()> {
-    let next = format!("Run this again to go on waiting, or `mqadmin addWritePerm -b {name}` to keep the set");
+    let next = "Run this again to go on waiting, or with --keep to keep the set";
     ensure!(!parts.is_empty(), "broker set {name} still gets messages from producers that use no nameserver. {next}");
     let held_by = |kind| match kind {
         BacklogKind::Lag => "a group's lag",
@@ -165,11 +198,76 @@ fn give_up(context: &Context, name: &str, parts: &[BacklogPart]) -> anyhow::Resu
     bail!("broker set {name} still holds these messages. {next}")
 }
 
+/// Who keeps the state of a set.
+enum Keeper {
+    /// The declaration of this cluster.
+    Declaration(String),
+    Replicas,
+}
+
+impl Keeper {
+    async fn of(context: &Context, info: &ClusterInfo, set: &str) -> Keeper {
+        for cluster in info.cluster_addr_table.keys() {
+            if context.admin.declared_sets(info, cluster).await.contains_key(set) {
+                return Keeper::Declaration(cluster.clone());
+            }
+        }
+        Keeper::Replicas
+    }
+
+    async fn set(&self, context: &Context, given: &Given, state: SetState) -> anyhow::Result<()> {
+        match self {
+            Keeper::Declaration(cluster) => declare(context, cluster, given.required("b"), state).await,
+            Keeper::Replicas => configure(context, given, state).await,
+        }
+    }
+}
+
+/// Asks the set's own master if it has one, because that then acts on the state when it answers. Outlasts a failover.
+async fn declare(context: &Context, cluster: &str, set: &str, state: SetState) -> anyhow::Result<()> {
+    let body = proto::json::to_vec(&DeclareSetRequest { broker_name: set.to_owned(), state });
+    let (request, began) = (Frame::request(request::BATON_DECLARE_SET).with_body(body), Instant::now());
+    let attempt = async || {
+        let info = context.admin.cluster_info().await?;
+        let others =
+            || info.broker_addr_table.values().filter(|it| it.cluster == cluster).find(|it| master_of(it).is_ok());
+        let asked = info.broker_addr_table.get(set).or_else(others).context("the cluster has no master now")?;
+        anyhow::Ok(context.admin.succeed(master_of(asked)?, request.clone()).await?)
+    };
+    loop {
+        match attempt().await {
+            Err(error) if began.elapsed() < FAILOVER && !is_final(&error) => tokio::time::sleep(LOOK_AGAIN).await,
+            answer => return answer.map(drop),
+        }
+    }
+}
+
+fn is_final(error: &anyhow::Error) -> bool {
+    let code = error.downcast_ref().and_then(client::AdminError::code);
+    matches!(code, Some(response::INVALID_PARAMETER | response::NO_PERMISSION))
+}
+
 /// On all replicas, because any of them may become the master.
-async fn set_retired(context: &Context, name: &str, is_retired: bool) -> anyhow::Result<()> {
+async fn configure(context: &Context, given: &Given, state: SetState) -> anyhow::Result<()> {
+    let is_retired = state == SetState::Retired;
     let permission = if is_retired { perm::READ } else { perm::READ | perm::WRITE };
     let keys = format!("retired={is_retired}\nbrokerPermission={permission}\n");
     let cluster = context.admin.cluster_info().await?;
     let request = Frame::request(request::UPDATE_BROKER_CONFIG).with_body(keys);
-    Found::of([set_in(&cluster, name)?], Replicas::All).send(context, request).await?.result()
+    Found::of([set_in(&cluster, given.required("b"))?], Replicas::All).send(context, request).await?.result()?;
+    match state {
+        SetState::Retiring => write_perm(context, given, request::WIPE_WRITE_PERM_OF_BROKER, "wipe").await,
+        SetState::Serving => write_perm(context, given, request::ADD_WRITE_PERM_OF_BROKER, "add").await,
+        SetState::Joining | SetState::Retired => Ok(()),
+    }
+}
+
+/// For `addWritePerm`, after which a set has to get sends again.
+pub(super) async fn end_retiring(context: &Context, set: &str) -> anyhow::Result<()> {
+    let Ok(info) = context.admin.cluster_info().await else { return Ok(()) };
+    let Some(BrokerData { cluster, .. }) = info.broker_addr_table.get(set) else { return Ok(()) };
+    match context.admin.declared_sets(&info, cluster).await.get(set) {
+        Some(SetState::Retiring) => declare(context, cluster, set, SetState::Serving).await,
+        _ => Ok(()),
+    }
 }

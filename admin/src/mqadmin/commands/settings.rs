@@ -164,7 +164,8 @@ pub(super) const ADD_WRITE_PERM: Command = Command {
     about: "Add write perm of broker in all name server you defined in the -n param.",
     options: &[Opt::value("b", "brokerName", "broker name").required()],
     action: Action::of(&[request::ADD_WRITE_PERM_OF_BROKER], &async |context, given| {
-        write_perm(context, given, request::ADD_WRITE_PERM_OF_BROKER, "add").await
+        write_perm(context, given, request::ADD_WRITE_PERM_OF_BROKER, "add").await?;
+        super::retire_set::end_retiring(context, given.required("b")).await
     }),
 };
 

@@ -8,6 +8,7 @@ use crate::mqadmin::{Context, java_text, note, print};
 use anyhow::{Context as _, ensure};
 use client::Admin;
 use jiff::tz::TimeZone;
+use proto::body::IN_ALL_SETS;
 use proto::code::{request, response};
 use proto::header::{
     DeleteTopicInNamesrvRequest, DeleteTopicRequest, DeleteTopicResponse, UndeleteTopicRequest, UndeleteTopicResponse,
@@ -77,12 +78,20 @@ pub(super) async fn delete_everywhere(
     let request = Frame::request(request::DELETE_TOPIC_IN_BROKER).with_header(&header);
     let why = || format!("topic {topic} is not deleted everywhere, and the nameservers still have its route");
     let answers = RefCell::new(Vec::new());
+    let mut masters = Servers::Masters.find(context, given).await?;
+    // The last master deletes it for the sets that are away, when the others have told what they lose.
+    let last = masters.servers.last().map(|server| server.address.clone()).filter(|_| !masters.missing.is_empty());
+    if last.is_some() && has_declaration(context, given).await? {
+        masters.missing.drain(..).for_each(|why| note(&format!("{why}; it deletes the topic before it serves again")));
+    }
     let delete = async |Server { address, .. }: &Server| {
-        let answer = context.admin.succeed(address, request.clone()).await?;
+        let is_last = last.as_ref() == Some(address);
+        let request = if is_last { request.clone().with_ext(IN_ALL_SETS, true) } else { request.clone() };
+        let answer = context.admin.succeed(address, request).await?;
         answers.borrow_mut().push(answer.header()?);
         Ok(String::new())
     };
-    let outcome = Servers::Masters.find(context, given).await?.each(delete).await?;
+    let outcome = masters.each(delete).await?;
     let masters = outcome.done.clone();
     outcome.result().with_context(why)?;
 
@@ -94,6 +103,11 @@ pub(super) async fn delete_everywhere(
     let why = || format!("topic {topic} is deleted on the brokers, but a nameserver still has its route");
     outcome.result().with_context(why)?;
     order::delete(context, given, topic).await.map(|()| answers.into_inner())
+}
+
+async fn has_declaration(context: &Context, given: &Given) -> anyhow::Result<bool> {
+    let info = context.admin.cluster_info().await?;
+    Ok(!context.admin.declared_sets(&info, given.get("c").unwrap_or_default()).await.is_empty())
 }
 
 /// Says what a deletion has taken from the groups, and how to get it back. Only Baton's brokers tell.

@@ -6,7 +6,7 @@ use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
 use node::tls::EXPIRY_KEY;
-use proto::body::{ClusterInfo, ProxyList, ProxyReport, ReplicasInfo, SubscriptionGroupConfig};
+use proto::body::{ClusterInfo, DeclarationSummary, ProxyList, ProxyReport, ReplicasInfo, SubscriptionGroupConfig};
 use proto::code::request;
 use proto::remoting::Frame;
 use rustix::process::{Resource, getrlimit};
@@ -22,6 +22,8 @@ pub(super) struct Facts {
     pub controllers: Vec<Controllers>,
     /// As they describe themselves to the nameservers, by their addresses.
     pub proxies: BTreeMap<String, ProxyReport>,
+    /// The sets that should serve, and that no nameserver knows.
+    pub absent_sets: Vec<String>,
     /// By the names of the sets whose masters have answered.
     pub consumers: BTreeMap<String, Answer<Consumers>>,
     /// When the first certificate of each server expires, in seconds since 1970. Proxies report theirs as a problem.
@@ -56,6 +58,7 @@ pub(super) struct Report {
 pub(super) struct Consumers {
     pub cluster: String,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
+    pub declaration: DeclarationSummary,
 }
 
 /// One Raft group.
@@ -89,6 +92,8 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
     let nameservers = join_all(admin.namesrv().iter().map(nameserver)).await;
     let proxies = proxies(admin, &nameservers).await;
     let sets = sets(admin, &nameservers).await;
+    let known = nameservers.iter().find_map(|it| it.cluster.as_ref().ok()).cloned().unwrap_or_default();
+    let absent_sets = admin.absent_sets(&known).await.into_keys().filter(|set| !sets.contains_key(set)).collect();
     let of_set = async |(name, replicas): (&String, &Vec<Replica>)| {
         let master = replicas.iter().find(|it| it.is_master)?;
         let cluster = master.values()?.text("brokerClusterName");
@@ -108,6 +113,7 @@ pub(super) async fn gather(context: &Context) -> Answer<Facts> {
     let certificates = certificates(&context.admin, &nameservers, &admin, &controllers, &sets).await;
     Ok(Facts {
         certificates,
+        absent_sets,
         now_ms: wall_ms(),
         nameservers,
         sets,
@@ -174,7 +180,9 @@ async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
 
 async fn consumers(admin: &Admin, master: &str, cluster: &str) -> Answer<Consumers> {
     let groups = admin.all_group_config(master).await?.subscription_group_table;
-    Ok(Consumers { cluster: cluster.to_owned(), groups })
+    // RocketMQ's brokers have none.
+    let declaration = admin.body(master, Frame::request(request::BATON_DECLARATION)).await.unwrap_or_default();
+    Ok(Consumers { cluster: cluster.to_owned(), groups, declaration })
 }
 
 async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -> Controllers {

@@ -72,6 +72,7 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
         replicas.iter().for_each(|it| found.replica(name, it));
     }
     found.consumers(facts);
+    found.declarations(facts);
     for (address, proxy) in &facts.proxies {
         let cure = "check the ports and the network of the proxy's host; its log has more (PROXY.md)";
         proxy.problems.iter().for_each(|problem| found.add("proxy", &format!("proxy {address}"), problem, cure));
@@ -254,6 +255,22 @@ impl Findings {
             if let Some(values) = differing(replicas.iter(), key) {
                 let cure = format!("give all replicas the same `{key}`, or a failover changes it");
                 self.add("settings-differ", name, format!("`{key}` is {values}"), cure);
+            }
+        }
+    }
+
+    fn declarations(&mut self, facts: &Facts) {
+        for set in &facts.absent_sets {
+            let cure = "start its brokers; if it is gone for good, run `mqadmin retireSet --lost` (SETS.md)";
+            self.add("set-down", &format!("broker set {set}"), "no replica of it is registered", cure);
+        }
+        let by_cluster = facts.consumers.values().flatten().map(|it| (&it.cluster, &it.declaration.differences));
+        for (key, parties) in BTreeMap::from_iter(by_cluster).into_values().flatten() {
+            // The check of groups has more to say.
+            if !key.starts_with("group/") {
+                let parties = Vec::from_iter(parties.iter().map(|sets| sets.join(", "))).join(" | ");
+                let cure = "the next change of it, or `baton apply`, gives all sets one value (DECLARE.md)";
+                self.add("sets-disagree", &key.replacen('/', " ", 1), format!("the sets disagree: {parties}"), cure);
             }
         }
     }

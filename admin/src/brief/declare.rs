@@ -1,0 +1,107 @@
+//! `baton apply` makes a cluster match a file of topics, groups and users, and `baton export` writes such a file.
+//!
+//! Both use the requests of RocketMQ's tools on each master, so they also work without a declaration. `file` reads the
+//! file, `tables` the cluster, and `plan` compares them.
+
+mod export;
+mod file;
+mod plan;
+mod tables;
+
+use super::{Common, one_line};
+use anyhow::Context;
+use client::AdminError;
+use file::ClusterFile;
+use plan::{Plan, Step};
+use proto::body::CHECK_ONLY;
+use proto::code::request;
+use proto::header::DeleteTopicInNamesrvRequest;
+use proto::remoting::Frame;
+use std::io::Write;
+use std::path::PathBuf;
+use tables::Cluster;
+
+#[derive(Debug, clap::Args)]
+pub struct ApplyArgs {
+    /// The file of topics, groups and users, as `baton export` writes it
+    #[arg(short, long, value_name = "FILE")]
+    file: PathBuf,
+    /// Only print the difference
+    #[arg(long)]
+    dry_run: bool,
+    /// Also remove the topics, groups and users that the file lacks
+    #[arg(long)]
+    prune: bool,
+    #[command(flatten)]
+    cluster: ExportArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct ExportArgs {
+    /// The cluster, if the nameservers know several
+    #[arg(short, long, value_name = "NAME")]
+    cluster: Option<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl ExportArgs {
+    async fn read(&self) -> anyhow::Result<(client::Admin, Cluster)> {
+        let (admin, info) = self.common.connect().await?;
+        let cluster = Cluster::read(&admin, &info, self.cluster.as_deref()).await?;
+        Ok((admin, cluster))
+    }
+}
+
+pub async fn export(args: ExportArgs) -> anyhow::Result<()> {
+    let file = export::of(&args.read().await?.1);
+    let text = if args.common.json { serde_json::to_string(&file)? + "\n" } else { node::yaml::text(&file)? };
+    Ok(std::io::stdout().write_all(text.as_bytes())?)
+}
+
+pub async fn apply(args: ApplyArgs) -> anyhow::Result<()> {
+    const UNCHANGED: &str = "nothing was changed";
+    let file = ClusterFile::read(&args.file).context(UNCHANGED)?;
+    let (admin, cluster) = args.cluster.read().await.context(UNCHANGED)?;
+    let Plan { steps, mut lines, pruned_topics } = plan::of(&file, &cluster, args.prune).context(UNCHANGED)?;
+    for Step { master, request } in steps.iter().filter(|step| step.is_list()) {
+        let checked = admin.succeed(master, request.clone().with_ext(CHECK_ONLY, true)).await;
+        checked.map_err(|refusal| file.locate(request.code, refusal)).context(UNCHANGED)?;
+    }
+    for (topic, masters) in &pruned_topics {
+        let (mut messages, mut sets) = (0, Vec::new());
+        for (set, master) in masters {
+            let queues = admin.topic_stats(master, topic).await.context(UNCHANGED)?.offset_table;
+            messages += queues.iter().map(|(_, queue)| queue.max_offset - queue.min_offset).sum::<i64>();
+            sets.push(set.as_str());
+        }
+        lines.push(format!("- topic {topic} on {}: loses {messages} messages", sets.join(", ")));
+    }
+    for line in &lines {
+        let line =
+            if args.cluster.common.json { serde_json::json!({ "change": line }).to_string() } else { one_line(line) };
+        writeln!(std::io::stdout(), "{line}")?;
+    }
+    if lines.is_empty() && !args.cluster.common.json {
+        writeln!(std::io::stdout(), "cluster {} matches the file", cluster.name)?;
+    }
+    if args.dry_run {
+        return Ok(());
+    }
+    for Step { master, request } in steps {
+        admin.succeed(&master, request).await.context("only a part was changed; run this again")?;
+    }
+    for topic in pruned_topics.into_keys().filter(|topic| !file.has_topic(topic)) {
+        let header = DeleteTopicInNamesrvRequest { topic, cluster_name: Some(cluster.name.clone()) };
+        for nameserver in admin.namesrv() {
+            let deleted =
+                admin.succeed(nameserver, Frame::request(request::DELETE_TOPIC_IN_NAMESRV).with_header(&header));
+            match deleted.await {
+                // One that is down learns the routes anew from the brokers.
+                Ok(_) | Err(AdminError::Call(_)) => {}
+                Err(refusal) => return Err(refusal.into()),
+            }
+        }
+    }
+    Ok(())
+}

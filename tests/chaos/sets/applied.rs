@@ -1,0 +1,88 @@
+//! `baton apply` and `baton export`.
+
+use super::Sets;
+use baton_tests::java::text;
+use baton_tests::process::binary;
+use baton_tests::{TIMEOUT, wait_until};
+use std::process::Command;
+
+const FILE: &str = "\
+topics:
+  - name: orders
+    type: FIFO
+    queues: 4
+  - name: audit
+    sets: {broker-b: {queues: 1}}
+    attributes: {expireUnread: true}
+groups:
+  - name: billing
+    retryMaxTimes: 3
+users:
+  - name: shop
+    passwordEnv: SHOP_PASSWORD
+    policies:
+      - {resource: 'Topic:orders', actions: [pub]}
+      - {resource: 'Group:billing', actions: [Sub]}
+";
+
+impl Sets {
+    fn baton(&self, arguments: &[&str]) -> Result<String, String> {
+        let mut baton = Command::new(binary("baton"));
+        baton.args(arguments).args(["-n", self.cluster.nameserver()]).current_dir(self.cluster.folder());
+        let run = baton.env("SHOP_PASSWORD", "first-password").output().expect("baton runs");
+        if run.status.success() { Ok(text(&run)) } else { Err(text(&run)) }
+    }
+
+    fn apply(&self, file: &str, options: &[&str]) -> Result<String, String> {
+        std::fs::write(self.cluster.folder().join("cluster.yaml"), file).unwrap();
+        self.baton(&[&["apply", "-f", "cluster.yaml"], options].concat())
+    }
+}
+
+#[test]
+fn a_file_is_applied_once_exported_and_pruned() {
+    let mut sets = Sets::start(2);
+    let planned = sets.apply(FILE, &["--dry-run"]).unwrap();
+    assert_eq!(sets.topic(0, "orders"), None);
+    assert_eq!(sets.apply(FILE, &[]).as_ref(), Ok(&planned));
+    let expected = "+ user shop\n+ policy of shop: Allow Sub on Group:billing\n+ policy of shop: Allow Pub on Topic:orders\n\
+                    + group billing\n+ topic orders on broker-a: 4 queues\n+ topic orders on broker-b: 4 queues\n\
+                    + topic audit on broker-b: 1 queues\n";
+    assert_eq!(planned, expected);
+    let exported = sets.baton(&["export"]).unwrap();
+    assert!(!exported.contains("password"), "{exported}");
+    for file in [FILE, &exported, &format!("\u{feff}{}", FILE.replace('\n', "\r\n"))] {
+        assert!(sets.apply(file, &["--prune"]).unwrap().ends_with("matches the file\n"), "{file}");
+    }
+
+    sets.add();
+    wait_until("a new set gets the topic", TIMEOUT, || sets.topic(2, "orders") == sets.topic(0, "orders"));
+    assert_eq!(sets.topic(2, "audit"), None);
+
+    sets.send(1, "audit");
+    let smaller = "topics: [{name: orders, type: FIFO, queues: 4}]\nusers: [{name: shop}]";
+    let said = sets.apply(smaller, &["--prune"]).unwrap();
+    for line in ["- topic audit on broker-b: loses 1 messages", "- group billing: loses", "- policy of shop"] {
+        assert!(said.contains(line), "{said}");
+    }
+    assert!(sets.apply(smaller, &["--prune"]).unwrap().ends_with("matches the file\n"));
+    assert_eq!(sets.user(2, "shop").and_then(|user| user.password).as_deref(), Some("first-password"));
+}
+
+#[test]
+fn a_wrong_file_changes_nothing_and_names_its_line() {
+    let sets = Sets::start(2);
+    for (right, wrong, said) in [
+        ("type: FIFO", "type: Fifo", "cluster.yaml:2: orders: message.type=Fifo: want"),
+        ("queues: 4", "queus: 4", "cluster.yaml:4: unknown field `queus`"),
+        ("broker-b:", "broker-x:", "cluster.yaml:5: audit: there is no set broker-x"),
+        ("name: audit", "name: orders", "cluster.yaml:5: orders is listed twice"),
+        ("name: billing", "name: bil ling", "cluster.yaml:9: bil ling:"),
+        ("[Sub]", "[Read]", "cluster.yaml:12: shop:"),
+        ("SHOP_PASSWORD", "NO_SUCH_VARIABLE", "cluster.yaml:12: NO_SUCH_VARIABLE"),
+    ] {
+        let refusal = sets.apply(&FILE.replace(right, wrong), &[]).expect_err(wrong);
+        assert!(refusal.contains(&format!("nothing was changed: {said}")), "{refusal}");
+    }
+    assert_eq!((sets.topic(0, "orders"), sets.user(0, "shop"), sets.has_group(0, "billing")), (None, None, false));
+}
