@@ -39,13 +39,15 @@ pub async fn run(proxy: Arc<Proxy>) {
         };
         *proxy.metrics.discovery_problem.lock() = found.as_ref().err().cloned();
         adopt(&proxy, found.unwrap_or_default()).await;
-        forget_retired(&proxy).await;
+        let is_one_retiring = forget_retired(&proxy).await;
         let problems = observe::problems_of_setup(&proxy);
         problems.iter().filter(|problem| !logged_problems.contains(*problem)).for_each(|why| tracing::warn!("{why}"));
         logged_problems = problems;
 
         tokio::time::sleep(SHORTEST_PERIOD).await;
         let period = period(&availabilities.borrow_and_update());
+        // Its brokers may be stopped a moment after it is retired.
+        let period = if is_one_retiring { SHORTEST_PERIOD } else { period };
         _ = tokio::time::timeout(period - SHORTEST_PERIOD, availabilities.changed()).await;
     }
 }
@@ -81,8 +83,9 @@ pub fn is_served(proxy: &Proxy, set: &BrokerData) -> bool {
     proxy.config.uses_cluster(&set.cluster) && !proxy.retired.lock().contains(&set.broker_name)
 }
 
-/// Asks the masters. An answer is about the sets of one cluster, so the others stay as they are.
-async fn forget_retired(proxy: &Proxy) {
+/// Asks the masters. An answer is about the sets of one cluster, so the others stay as they are. Returns whether a
+/// set is about to be retired.
+async fn forget_retired(proxy: &Proxy) -> bool {
     let question = Frame::request(request::BATON_WATCH_ROLE).with_ext(WITH_SETS, true);
     let ask = async |address: String| {
         let answer = proxy.client.call(&address, question.clone(), ROLE_TIMEOUT).await.ok()?;
@@ -91,15 +94,17 @@ async fn forget_retired(proxy: &Proxy) {
     let batons = |set: &Availability| set.target().filter(|it| it.epoch().is_some()).map(|it| it.address.clone());
     let masters: Vec<String> = proxy.environment.availabilities.borrow().values().filter_map(batons).collect();
     let answers = join_all(masters.into_iter().map(ask).collect::<Vec<_>>()).await;
-    for (set, state) in answers.into_iter().flatten().flatten().collect::<DeclaredSets>() {
-        if state != SetState::Retired {
-            proxy.retired.lock().remove(&set);
+    let states: DeclaredSets = answers.into_iter().flatten().flatten().collect();
+    for (set, state) in &states {
+        if *state != SetState::Retired {
+            proxy.retired.lock().remove(set);
         } else if proxy.retired.lock().insert(set.clone()) {
             tracing::info!(broker_set = set, "this set is retired, and forgotten");
-            proxy.masters.forget(&set);
-            proxy.ports.lock().forget(&set);
+            proxy.masters.forget(set);
+            proxy.ports.lock().forget(set);
         }
     }
+    states.values().any(|state| *state == SetState::Retiring)
 }
 
 fn add(proxy: &Proxy, found: &mut FoundSets, set: &BrokerData) {

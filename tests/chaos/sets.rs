@@ -8,7 +8,7 @@ use applications::Application;
 use baton_tests::cluster::{CLUSTER_NAME, Node};
 use baton_tests::proxy::Mqproxy;
 use baton_tests::queries::{self, OK};
-use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, http, wait_until, wire};
 use proto::body::{DeclarationSummary, SetState, TopicConfig, UserInfo};
 use proto::code::request;
 use proto::remoting::Frame;
@@ -29,7 +29,7 @@ impl Sets {
 
     fn add(&mut self) {
         let name = name(self.others.len() + 1);
-        self.others.push(self.cluster.prepare_broker(&name, &name, &[]));
+        self.others.push(self.cluster.prepare_replica(&name, &name, &[]));
         self.restart(self.others.len());
     }
 
@@ -233,7 +233,7 @@ fn the_queues_of_a_fifo_topic_stay_while_a_remoting_producers_messages_wait() {
 fn a_retired_set_gives_its_dead_letters_away_and_is_forgotten() {
     let mut sets = Sets::start(2);
     let proxy = Mqproxy::start(&sets.cluster, &[]);
-    let proxy_knows = || proxy.counters().contains("broker-b");
+    let proxy_knows = || http::get(&proxy.remoting, "/metrics").is_some_and(|(_, page)| page.contains("broker-b"));
     wait_until("the proxy knows the set", TIMEOUT, proxy_knows);
     sets.admin("updateSubGroup -c C -g billing");
     assert_eq!([sets.send(1, "%DLQ%billing"), sets.send(1, "%DLQ%billing")], [OK; 2]);
@@ -274,13 +274,14 @@ fn sets_that_disagree_keep_their_values_until_an_operator_chooses() {
     sets.admin("createUser -c C -u shop -p first-password");
     sets.admin("createUser -c C -u only-in-a -p first-password");
     sets.admin("updateTopic -c C -t orders -a +message.type=FIFO");
-    sets.others.push(sets.cluster.prepare_broker("broker-b", "broker-b", &["enableControllerMode=false"]));
+    sets.others.push(sets.cluster.prepare_broker("broker-b", "broker-b", &[]));
     sets.restart(1);
     sets.admin("createUser -b B -u shop -p second-password");
     sets.admin("createAcl -b B -s User:shop -r Topic:orders -a Sub -d Allow");
     sets.admin("updateTopic -b B -t orders -a +message.type=NORMAL");
     sets.node(1).stop();
-    sets.node(1).set_keys(&["enableControllerMode=true"]);
+    let controllers = format!("controllerAddr={}", sets.cluster.controller_list());
+    sets.node(1).set_keys(&["enableControllerMode=true", &controllers]);
     sets.restart(1);
     let differences = || {
         let summary: DeclarationSummary = sets.ask(0, Frame::request(request::BATON_DECLARATION)).expect("a summary");

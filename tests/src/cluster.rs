@@ -119,6 +119,9 @@ impl Cluster {
         let mut cluster = Cluster::prepare(&spec);
         cluster.launch_all();
         cluster.wait_whole();
+        // A first master registers only when it has joined the cluster's declaration.
+        let is_found = |it: &Node| queries::master_address(&it.address, CLUSTER_NAME, BROKER_SET).is_some();
+        wait_until("the master registers", TIMEOUT, || cluster.nameservers.iter().all(is_found));
         cluster
     }
 
@@ -187,6 +190,12 @@ impl Cluster {
         let keys: Vec<_> = keys.iter().map(|it| (*it).to_owned()).collect();
         let config = broker_config(self.folder(), name, set, port, &nameservers, &keys);
         Node::new(self.folder(), name, "mqbroker", &format!("127.0.0.1:{port}"), &config)
+    }
+
+    /// Like [`Cluster::prepare_broker`], with this cluster's controllers.
+    pub fn prepare_replica(&self, name: &str, set: &str, keys: &[&str]) -> Node {
+        let controllers = format!("controllerAddr={}", self.controller_list());
+        self.prepare_broker(name, set, &[&["enableControllerMode=true", &controllers], keys].concat())
     }
 
     #[track_caller]

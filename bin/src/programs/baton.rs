@@ -16,7 +16,7 @@ pub enum Args {
     Dev(DevArgs),
     /// Set up and start the first host of a production cluster, and print the tokens for the others
     Init(InitArgs),
-    /// Set up and start another host of that cluster, a replica of a further broker set, or a proxy on an application's host
+    /// Set up and start another host of that cluster or of a further set, or a proxy on an application's host
     Join(JoinArgs),
     /// Start the servers of a folder that `init --dir` or `join --dir` has written
     Run(RunArgs),

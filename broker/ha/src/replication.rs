@@ -33,6 +33,7 @@ use node::listener::BindError;
 use node::remoting::Client;
 use parking_lot::Mutex;
 use proto::body::SyncStateSet;
+use proto::body::{DeclarationCursor, DeclarationPage, DeclareAction, DeclareRequest};
 use proto::header::{HoldWritesRequest, NotifyBrokerRoleChangedRequest};
 use proto::release::FormatVersion;
 use proto::remoting::Frame;
@@ -268,14 +269,18 @@ impl Replication {
         self.runtime.spawn(async move { controllers.oldest_offset(&master).await }).await.ok()?
     }
 
-    /// Sends a request to the leader of the controllers. The error says why it has not succeeded.
-    pub async fn call_controllers(&self, request: Frame) -> Result<Frame, String> {
+    /// Reads or changes the cluster's declaration. The error says why the controllers have not confirmed that.
+    pub async fn declare(&self, after: DeclarationCursor, action: DeclareAction) -> Result<DeclarationPage, String> {
         let controllers = self.controllers.clone().ok_or("this broker has no controllers")?;
+        let (broker_name, boot_id) = (self.shared.config.broker_name.clone(), controllers.boot_id().to_owned());
+        // Not on the thread of the heartbeats, because a page takes milliseconds.
+        let body = proto::json::to_vec(&DeclareRequest { broker_name, boot_id, after, action });
+        let request = Frame::request(proto::code::request::BATON_DECLARE).with_body(body);
         let call = {
             let _runtime = self.runtime.enter();
             node::task::spawn(async move { controllers.call_leader(request).await })
         };
-        call.await.map_err(|error| error.to_string())?
+        serde_json::from_slice(&call.await.map_err(|error| error.to_string())??.body).map_err(|error| error.to_string())
     }
 
     /// Handles BATON_LAST_HEARTBEAT (31012): whether the master answers this slave within `wait`, or sends it bytes.

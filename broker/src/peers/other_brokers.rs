@@ -50,7 +50,10 @@ impl Peers for OtherBrokers {
             let declaration = &broker.catalog.settings().declaration;
             let is_undeclared =
                 |set: &BrokerSet| set.name != broker.config.broker_name && !declaration.has_joined(&set.name);
-            sets.is_ok_and(|sets| sets.iter().any(is_undeclared))
+            match sets {
+                Ok(sets) if sets.iter().any(is_undeclared) => true,
+                _ => !broker.has_declaration() && !self.topology.is_answered(topic),
+            }
         })
     }
 

@@ -84,6 +84,11 @@ impl Topology {
         self.known(broker, topic).map(|(sets, ..)| sets).ok_or(missing)
     }
 
+    /// Whether a nameserver has answered the last question for this topic.
+    pub fn is_answered(&self, topic: &str) -> bool {
+        self.routes.lock().get(topic).is_some_and(|route| route.is_answered)
+    }
+
     /// The addresses of a set's replicas, also of those that have lately left.
     pub fn addresses(&self, set: &BrokerSet) -> BTreeSet<String> {
         self.replicas.lock().of(&set.name).chain(&set.replicas).cloned().collect()

@@ -20,13 +20,9 @@ pub(super) fn set_state(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let DeclareSetRequest { broker_name: set, state } = body(command)?;
     let decide = move |_: &Broker, Settings { declaration, .. }: &Settings| {
-        let serves = |(name, state): (&String, &SetState)| *name != set && *state == SetState::Serving;
         let why = match (declaration.state(&set), state) {
             (None, _) | (_, SetState::Joining) => "it has not joined this cluster",
             (Some(SetState::Joining), SetState::Serving | SetState::Retiring) => "it is still joining the cluster",
-            (_, SetState::Retiring | SetState::Retired) if !declaration.sets().iter().any(serves) => {
-                "no other set of the cluster serves"
-            }
             _ => return Ok(Declaring::State(set.clone(), state)),
         };
         Err(refuse(response::INVALID_PARAMETER, format!("broker set {}: {why}", proto::printable(&set))))

@@ -113,8 +113,9 @@ pub(crate) fn settled(
 }
 
 pub(crate) fn refused(broker: &Broker, may_be_stored: bool, error: OperationError) -> Frame {
+    let is_looked_up = error == OperationError::OtherLayout;
     let mut answer = with_send_fields(broker, refusal(error));
-    if !may_be_stored {
+    if !may_be_stored || is_looked_up {
         return answer;
     }
     answer.remark.get_or_insert_default().push_str("; the message may have been stored");

@@ -96,3 +96,13 @@ proxy:
     insideNetworks: []
   resources:
     requests: {cpu: 100m, memory: 64Mi}
+
+# Topics, groups and users in the form of `baton apply` (docs/DECLARE.md). A Job applies them at each revision.
+declaration:
+  topics: []
+  groups: []
+  users: []
+  # A Secret whose keys appear in /etc/baton/passwords, for the users' `passwordFile`.
+  passwordSecret: ""
+  # Also removes the topics, groups and users that are not listed.
+  prune: false

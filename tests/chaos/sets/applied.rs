@@ -45,7 +45,8 @@ fn a_file_is_applied_once_exported_and_pruned() {
     let planned = sets.apply(FILE, &["--dry-run"]).unwrap();
     assert_eq!(sets.topic(0, "orders"), None);
     assert_eq!(sets.apply(FILE, &[]).as_ref(), Ok(&planned));
-    let expected = "+ user shop\n+ policy of shop: Allow Sub on Group:billing\n+ policy of shop: Allow Pub on Topic:orders\n\
+    let expected = "+ user shop\n+ policy of shop: Allow Sub on Group:billing\n\
+                    + policy of shop: Allow Pub on Topic:orders\n\
                     + group billing\n+ topic orders on broker-a: 4 queues\n+ topic orders on broker-b: 4 queues\n\
                     + topic audit on broker-b: 1 queues\n";
     assert_eq!(planned, expected);

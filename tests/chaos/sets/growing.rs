@@ -95,7 +95,7 @@ fn a_cluster_grows_and_shrinks_without_a_failed_send_or_a_message_out_of_order()
             scope.spawn(move || consume(proxy, topic, ledger, consumers_stop));
         }
         for set in 1..3 {
-            let replica = |number| cluster.prepare_broker(&format!("{}-{number}", name(set)), &name(set), &[]);
+            let replica = |number| cluster.prepare_replica(&format!("{}-{number}", name(set)), &name(set), &[]);
             sets.push((0..3).map(replica).collect());
             sets[set].iter_mut().for_each(Node::start);
             let master = wait_in_sync(&cluster, &name(set));
@@ -106,7 +106,7 @@ fn a_cluster_grows_and_shrinks_without_a_failed_send_or_a_message_out_of_order()
         }
         for set in 0..2 {
             kill_master(2, &mut sets[2]);
-            admin(&format!("retireSet -b {} -r 1s -w 60s", name(set)));
+            admin(&format!("retireSet -b {} -r 6s -w 60s", name(set)));
             sets[set].iter_mut().for_each(|replica| _ = replica.stop());
             sends_go_on();
         }

@@ -50,7 +50,7 @@ impl TwoSets {
         let keys = [&KEYS, broker_keys].concat();
         let mut cluster = Cluster::prepare(&keys.iter().fold(spec, |spec, key| spec.broker_key(key)));
         cluster.start_in_order();
-        let mut second = cluster.prepare_broker("second", SETS[1], &keys);
+        let mut second = cluster.prepare_replica("second", SETS[1], &keys);
         second.start();
         let site = Site {
             endpoint: cluster.brokers[1].address.clone(),

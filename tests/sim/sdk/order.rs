@@ -2,9 +2,9 @@
 //!
 //! - The acknowledged messages of a message group are first delivered in the order of their sends. It has one queue
 //!   unless the topic changes.
-//! - No two batches of a queue or a message group are worked on within the invisible time of the first. If the broker could know that the
-//!   first has arrived, and no broker has failed and no master changed since, that holds for as long as the
-//!   work takes.
+//! - No two batches of a queue or a message group are worked on within the invisible time of the first. If the broker
+//!   could know that the first has arrived, and no broker has failed and no master changed since, that holds for as
+//!   long as the work takes.
 //! - No queue with acknowledged messages stands.
 
 use super::INVISIBLE_MS;

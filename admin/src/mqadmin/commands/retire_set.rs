@@ -3,8 +3,8 @@
 //! ```text
 //! Retiring: no route leads there ─▶ wait until nothing is left ─▶ Retired: sends are refused ─▶ look once more
 //! ```
-//! The brokers go on taking sends until then. So no send with an old route fails, and consumers can retry. The cluster's
-//! declaration has the state. Without one the nameservers and the files of the running replicas stand in for it.
+//! The brokers go on taking sends until then. So no send with an old route fails, and consumers can retry. The
+//! cluster's declaration has the state. Without one the nameservers and the replicas' files stand in for it.
 
 use super::planned::duration_in;
 use super::settings::write_perm;
@@ -23,6 +23,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// Proxies have moved their clients away from a retired set by then.
+const PROXIES_LEAVE: Duration = Duration::from_secs(1);
 const FAILOVER: Duration = Duration::from_secs(15);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(10);
 
@@ -85,7 +87,7 @@ async fn retire(context: &Context, given: &Given) -> anyhow::Result<()> {
         wait_until_empty(context, given, began + route_age, deadline).await?;
         // The last send that an old route brings has to be found, too.
         keeper.set(context, given, SetState::Retired).await?;
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(PROXIES_LEAVE).await;
         if backlog(context, given).await.is_ok_and(|it| it.is_complete && it.parts.is_empty()) {
             break;
         }

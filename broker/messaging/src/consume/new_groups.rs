@@ -52,7 +52,7 @@ pub(super) async fn begin(
     let find = move || beginnings(&reader, &group_name, &topic_name);
     let beginnings = broker.quotas.computed(LongWork::Offsets, None, find).await?;
     let has_young_history = beginnings.iter().any(|it| it.is_young && it.first < it.wanted);
-    // A topic that has just come to this set is young, and the group may have read it for long in a set that does not tell.
+    // A topic that has just come to this set is young, and the group may have read it in an undeclared set.
     let reads_young_queues =
         young == YoungQueues::Whole || (has_young_history && broker.peers.has_undeclared_sets(broker, topic).await);
     {

@@ -18,7 +18,6 @@ use crate::error::{OperationError, topic_missing};
 use catalog::Settings;
 use checked::Send;
 use ha::{Refusal, WritePermit};
-use parking_lot::RwLockReadGuard;
 use proto::Epoch;
 use proto::message::Message;
 use smallvec::SmallVec;
@@ -60,7 +59,7 @@ pub fn append(
     sends: impl ExactSizeIterator<Item = Result<(SendRequest, SendOrigin), OperationError>>,
 ) -> Appended {
     let (ready, messages) = (PerSend::with_capacity(sends.len()), Vec::with_capacity(sends.len()));
-    let mut pipeline = Pipeline { broker, epoch, ready, messages, placing: None, appended: Appended::default() };
+    let mut pipeline = Pipeline { broker, epoch, ready, messages, appended: Appended::default() };
     pipeline.appended.obstacle = pipeline.append_all(sends).err();
     pipeline.appended
 }
@@ -71,8 +70,6 @@ struct Pipeline<'a> {
     /// The sends that the next [`Pipeline::store`] appends, and their messages.
     ready: PerSend<Ready>,
     messages: Vec<Message>,
-    /// Keeps the set from closing a layout by which a ready send has come.
-    placing: Option<RwLockReadGuard<'a, ()>>,
     appended: Appended,
 }
 
@@ -86,7 +83,6 @@ impl Pipeline<'_> {
         let settings = broker.catalog.settings();
         for send in sends {
             let refusal = match send.and_then(|(request, origin)| Send::new(broker, request, origin)) {
-                Ok(send) if !self.has_present_layout(&send) => OperationError::OtherLayout,
                 Ok(send) if send.must_wait(broker, &settings) => {
                     self.store()?;
                     match send.prerequisite(broker, &settings) {
@@ -104,14 +100,6 @@ impl Pipeline<'_> {
             self.appended.outcomes.push(Err(refusal));
         }
         self.store()
-    }
-
-    fn has_present_layout(&mut self, send: &Send) -> bool {
-        let Some(layout) = send.request.layout else { return true };
-        let broker = self.broker;
-        self.placing.get_or_insert_with(|| broker.placing.read());
-        let settings = broker.catalog.settings();
-        settings.declaration.topic(&send.topic).is_some_and(|topic| topic.takes(&broker.config.broker_name, layout))
     }
 
     /// Makes the remaining checks, and the send's messages.

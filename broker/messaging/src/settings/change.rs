@@ -88,7 +88,7 @@ impl Broker {
     }
 
     /// Neither needs the slaves nor waits for them, unlike [`Broker::change`]. It is for changes that follow from the
-    /// configuration or the declaration, which have to hold also while other replicas are down. A slave changes nothing.
+    /// configuration or the declaration, which must also hold while other replicas are down. A slave changes nothing.
     pub async fn change_locally(&self, changes: Vec<Change>) -> Result<(), CatalogError> {
         let Some(mastership) = self.own_mastership().filter(|_| !changes.is_empty()) else { return Ok(()) };
         let applied = self.catalog.change(changes.clone()).await?;

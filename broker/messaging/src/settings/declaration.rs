@@ -1,5 +1,5 @@
-//! Keeps a master's tables and its cluster's declaration in step. [`catalog::declaration`] has the decisions. Begin with
-//! [`run`] for what goes on by itself, and [`Broker::declare`] for an operator's change.
+//! Keeps a master's tables and its cluster's declaration in step. [`catalog::declaration`] has the decisions. Begin
+//! with [`run`] for what goes on by itself, and [`Broker::declare`] for an operator's change.
 //!
 //! Sends and pops use only the set's own tables and its copy of the declaration, so they never wait for this.
 

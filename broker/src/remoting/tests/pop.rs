@@ -268,6 +268,7 @@ async fn a_waiting_pop_gets_a_message_at_once_and_others_wait_on() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_group_gets_all_that_follows_its_first_pop_also_in_queues_that_it_had_no_room_for() {
     let broker = Fixture::start_with(|it| it.init_pop_offset_by_check_msg_in_mem = false).await;
+    broker.create_group(&request(LONG, Duration::ZERO).consumer_group, 16).await;
     send_all(&broker, &["old", "old"]).await;
     let newest = PopMessageRequest { init_mode: INIT_MODE_MAX, ..request(LONG, Duration::ZERO) };
     assert_eq!(bodies_of(&pop(&broker, &PopMessageRequest { max_msg_nums: 1, ..newest.clone() }).await), ["old"]);

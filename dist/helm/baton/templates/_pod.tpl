@@ -18,12 +18,7 @@ imagePullSecrets: {{ toJson $values.imagePullSecrets }}
 {{- with pick .server "nodeSelector" "tolerations" "priorityClassName" }}
 {{ toYaml . }}
 {{- end }}
-{{- /* Helm leaves a null in the values of a subchart. */}}
-{{- $security := dict }}
-{{- range $key, $value := $values.podSecurityContext }}
-{{- if not (kindIs "invalid" $value) }}{{ $_ := set $security $key $value }}{{ end }}
-{{- end }}
-securityContext: {{ toJson $security }}
+securityContext: {{ include "baton.podSecurity" .root }}
 affinity:
   podAntiAffinity:
     {{- if eq $values.antiAffinity "required" }}
@@ -149,4 +144,13 @@ volumes:
   {{- with $tls }}
   - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
   {{- end }}
+{{- end }}
+
+{{/* Helm leaves a null in the values of a subchart. */}}
+{{- define "baton.podSecurity" -}}
+{{- $security := dict }}
+{{- range $key, $value := .Values.podSecurityContext }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $security $key $value }}{{ end }}
+{{- end }}
+{{- toJson $security }}
 {{- end }}

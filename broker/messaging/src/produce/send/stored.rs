@@ -42,11 +42,18 @@ pub(super) struct Ready {
     is_retry: bool,
     encoded: Encoded,
     evidence: Evidence,
+    layout: Option<u64>,
 }
 
 impl Ready {
     pub(super) fn new(send: Send, encoded: Encoded, evidence: Evidence) -> Ready {
-        Ready { is_retry: send.request.topic.starts_with(RETRY_PREFIX), topic: send.topic, encoded, evidence }
+        Ready {
+            is_retry: send.request.topic.starts_with(RETRY_PREFIX),
+            layout: send.request.layout,
+            topic: send.topic,
+            encoded,
+            evidence,
+        }
     }
 }
 
@@ -118,7 +125,13 @@ fn store_together(
         new.iter_mut().for_each(|it| it.queue_id = beginning.response.queue_id);
         sends[0].encoded.count = new.len();
     }
+    // After the lookup, because a repeat gets the answer of its first copy also when its queue has changed since.
+    let placing = sends.iter().any(|send| send.layout.is_some()).then(|| broker.placing.read());
+    if placing.is_some() && !sends.iter().all(|send| send.has_present_layout(broker)) {
+        return Err(if is_single { Failure::Refused(OperationError::OtherLayout) } else { Failure::Differ });
+    }
     let appended = broker.store.append_unannounced(new, only).map_err(failure)?;
+    drop(placing);
     broker.quotas.sent_at.store(monotonic_ms(), Ordering::Relaxed);
     if let Some((recent, fingerprints)) = lookup {
         recent.add(&fingerprints[known..], &appended);
@@ -137,6 +150,11 @@ fn store_together(
 }
 
 impl Ready {
+    fn has_present_layout(&self, broker: &Broker) -> bool {
+        let (settings, set) = (broker.catalog.settings(), &broker.config.broker_name);
+        self.layout.is_none_or(|layout| settings.declaration.topic(&self.topic).is_some_and(|it| it.takes(set, layout)))
+    }
+
     /// The send's messages are those of `appended` from the index `first` on.
     fn appended(&mut self, broker: &Broker, appended: &Appended, first: usize) -> Stored {
         let (offsets, later) = appended.offsets[first..].split_at(self.encoded.count);

@@ -5,9 +5,7 @@ use crate::error::ChangeError;
 use catalog::declaration::{Declaration, Entry, Key, Kind};
 use node::access::Keys;
 use proto::Millis;
-use proto::body::{DECLARATION_BATCH, DeclarationCursor, DeclarationPage, DeclareAction, DeclareRequest, OpaqueEntry};
-use proto::code::request;
-use proto::remoting::Frame;
+use proto::body::{DECLARATION_BATCH, DeclarationCursor, DeclarationPage, DeclareAction, OpaqueEntry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -122,9 +120,5 @@ pub(super) async fn next_cursor(broker: &Broker, known: DeclarationCursor) -> Re
 }
 
 async fn ask(broker: &Broker, after: DeclarationCursor, action: DeclareAction) -> Result<DeclarationPage, ChangeError> {
-    let (broker_name, boot_id) = (broker.config.broker_name.clone(), broker.replication.boot_id().unwrap_or_default());
-    let body = proto::json::to_vec(&DeclareRequest { broker_name, boot_id: boot_id.to_owned(), after, action });
-    let answer = broker.replication.call_controllers(Frame::request(request::BATON_DECLARE).with_body(body)).await;
-    serde_json::from_slice(&answer.map_err(ChangeError::Controllers)?.body)
-        .map_err(|error| ChangeError::Controllers(error.to_string()))
+    broker.replication.declare(after, action).await.map_err(ChangeError::Controllers)
 }
