@@ -3,6 +3,7 @@
 mod applications;
 mod applied;
 mod growing;
+mod large;
 
 use applications::Application;
 use baton_tests::cluster::{CLUSTER_NAME, Node};

@@ -117,14 +117,21 @@ fn a_master_that_hands_over_and_does_not_learn_that_it_has_acknowledges_nothing_
 /// Otherwise the next controller leader replaces the master in spite of its lease (S5).
 #[test]
 fn a_leader_that_has_handed_over_answers_no_heartbeat_as_leader() {
-    let mut without = Vec::new();
-    for leader in ["C1", "C2", "C3"] {
-        // The heartbeat after that one arrives just after the transfer.
-        let transfer = format!("2100 ms: at the next heartbeat, after 490 ms: transfer {leader}");
-        let trace = format!("2000 ms: cut {leader} > leader for 1400 ms; {transfer}");
-        without.extend(compare(&trace, Mutant::GrantsLeasesWithoutRaftLease).1);
-    }
-    assert!(broken(&without).contains(&"S5"), "{:?}", broken(&without));
+    // The heartbeat after that one arrives just after the transfer.
+    let trace = |leader| {
+        format!(
+            "calm at 5000 ms; 2000 ms: cut {leader} > leader for 1400 ms
+             2100 ms: at the next heartbeat, after 490 ms: transfer {leader}"
+        )
+    };
+    // Few networks have the order of events that shows the bug.
+    let mut runs = (1..=20).flat_map(|network| ["C1", "C2", "C3"].map(|leader| (trace(leader), network)));
+    let breaks_s5 = |(trace, network): (String, u64)| {
+        let Report { violation, .. } = play_quiet(&trace, network, None);
+        assert!(violation.is_none(), "{trace}: network {network}: {violation:?}");
+        broken(&[play_quiet(&trace, network, Some(Mutant::GrantsLeasesWithoutRaftLease))]) == ["S5"]
+    };
+    assert!(runs.any(breaks_s5));
 }
 
 /// Two replicas are elected in turn, and have no room to begin their epochs. The old master has, and leads again.

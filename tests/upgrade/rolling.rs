@@ -4,8 +4,10 @@ use crate::Programs;
 use crate::version::{apply_as_founder, version};
 use baton_tests::cluster::Node;
 use baton_tests::queries;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_for, wait_until, wire};
+use proto::code::request;
 use proto::release::{FormatVersion, LOWEST_VERSION};
+use proto::remoting::Frame;
 use std::sync::atomic::Ordering::Relaxed;
 
 const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];
@@ -35,6 +37,46 @@ fn a_rolling_upgrade_of_a_strict_cluster_on_several_hosts_fails_no_send() {
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_from_below_the_lowest_version_fails_no_send() {
     upgrade_under_load(&[], Some(2));
+}
+
+#[test]
+#[ignore = "`make upgrade` runs this"]
+fn a_rolling_upgrade_of_sets_that_disagree_widens_no_right() {
+    let (released, today) = (Programs::released(), Programs::today());
+    let mut cluster = Cluster::prepare(&ClusterSpec::default());
+    let mut second = cluster.prepare_replica("second", "broker-b", &[]);
+    cluster.nodes_mut().chain([&mut second]).for_each(|it| released.install(it));
+    cluster.start_in_order();
+    second.start();
+    cluster.create_topic("orders", 2);
+    let (load, b) = (Load::with_our_client(cluster.nameserver(), "orders", 2), second.address.clone());
+    let a = cluster.brokers[cluster.wait_master()].address.clone();
+    for line in [
+        format!("createUser -b {a} -u shop -p first-password"),
+        format!("createAcl -b {a} -s User:shop -r Topic:* -a All -d Allow"),
+        format!("createUser -b {a} -u only-in-a -p first-password -t Super"),
+        format!("createUser -b {b} -u shop -p second-password"),
+        format!("updateTopic -b {b} -t payments"),
+    ] {
+        wait_until(&line, TIMEOUT, || cluster.mqadmin_line(&line).is_ok());
+    }
+    let rights = |cluster: &Cluster| {
+        let list = |broker: &str, code| wire::call(broker, Frame::request(code), TIMEOUT).expect("an answer").body;
+        let masters = [&cluster.brokers[cluster.wait_master()].address, &b];
+        masters.map(|master| [request::AUTH_LIST_USER, request::AUTH_LIST_ACL].map(|code| list(master, code)))
+    };
+    let before = rights(&cluster);
+
+    roll_controllers(&mut cluster, &today, &load);
+    roll_the_rest(&mut cluster, &today, &load);
+    restart(&mut second, &today);
+    wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
+    let names_all = |said: String| ["user shop", "policy shop", "user only-in-a"].iter().all(|it| said.contains(it));
+    wait_until("doctor names the differences", TIMEOUT, || cluster.mqadmin_line("doctor").is_err_and(names_all));
+    assert_eq!(rights(&cluster), before);
+    load.wait_progress(20);
+    assert_eq!(load.failed.load(Relaxed), 0, "sends reported as failed; see the producers' output");
+    load.stop().check(cluster.nameserver());
 }
 
 /// With `founders_format`, a broker that knows no newer format has founded the cluster.

@@ -25,6 +25,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// Pauses after a link has failed. The first is short, because a broker that restarts soon listens again.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+/// Other requests wait meanwhile, and must not run out of time.
+const LONGEST_DRAIN: Duration = Duration::from_secs(1);
 /// Links to one set that a process opens at a time. More could overflow the broker's listen backlog.
 const OPENED_AT_ONCE: usize = 512;
 
@@ -278,14 +280,24 @@ impl<T: Transport> Shared<T> {
     /// A link stays while no other broker is known, because its own may still answer what it has.
     async fn await_other_target(&self, availabilities: &mut watch::Receiver<Availabilities>, linked: &Target) {
         loop {
-            {
+            let wanted = {
                 let all = availabilities.borrow_and_update();
-                let wanted = self.transport.set(&all, Some(&linked.set)).and_then(|set| all.get(set)?.target());
-                if wanted.is_some_and(|target| target != linked) {
-                    return;
-                }
+                self.transport.set(&all, Some(&linked.set)).and_then(|set| all.get(set)?.target()).cloned()
+            };
+            match wanted {
+                Some(target) if target.set != linked.set => return self.drain().await,
+                Some(target) if target != *linked => return,
+                _ => changed(availabilities).await,
             }
-            changed(availabilities).await;
+        }
+    }
+
+    /// Waits for the answers to the sends under way. No other set could tell what has become of them.
+    async fn drain(&self) {
+        self.tell(Input::Closing);
+        let until = Instant::now() + LONGEST_DRAIN;
+        while self.state.lock().relay.has_sends_under_way() && Instant::now() < until {
+            tokio::time::sleep(FIRST_PAUSE).await;
         }
     }
 }

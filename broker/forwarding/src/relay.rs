@@ -198,6 +198,10 @@ impl Relay {
         (!self.held.is_empty()).then_some(period)
     }
 
+    pub fn has_sends_under_way(&self) -> bool {
+        self.requests.values().any(|request| request.state == State::Sent && request.kind != RequestKind::Repeatable)
+    }
+
     fn on_arrived(&mut self, now: Millis, id: RequestId, treatment: Treatment, order: Order, age: Millis) -> Lane {
         let lane = match order {
             Order::OfConnection(connection_id) => Lane::Connection(connection_id),

@@ -1,0 +1,75 @@
+//! Measures what a large declaration costs. BENCHMARKS has the command.
+
+use super::Sets;
+use baton_tests::queries::{self, OK};
+use baton_tests::{Cluster, ClusterSpec, TIMEOUT, wait_until, wire};
+use proto::code::request;
+use proto::remoting::Frame;
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+const SETS: usize = 10;
+const TOPICS: usize = 100_000;
+const LIST: usize = 1_000;
+const ROUNDS: usize = 9;
+
+fn median(mut measure: impl FnMut(usize) -> Duration) -> Duration {
+    let mut times: Vec<Duration> = (0..ROUNDS).map(&mut measure).collect();
+    times.sort();
+    times[ROUNDS / 2]
+}
+
+fn time_until(holds: impl Fn() -> bool, since: Instant) -> Duration {
+    while !holds() {
+        assert!(since.elapsed() < TIMEOUT, "waited in vain");
+        std::thread::sleep(Duration::from_micros(500));
+    }
+    since.elapsed()
+}
+
+/// From the death of the first set's master until a send to one of its slaves is acknowledged.
+fn failover(cluster: &mut Cluster) -> Duration {
+    cluster.wait_whole();
+    let master = cluster.wait_master();
+    let slave = cluster.brokers[(master + 1) % 3].address.clone();
+    let sends =
+        || wire::call(&slave, queries::send_request("orders", 0, "order"), TIMEOUT).is_ok_and(|it| it.code == OK);
+    wait_until("a send is acknowledged", TIMEOUT, sends);
+    // What the last round has stirred up comes to rest.
+    std::thread::sleep(Duration::from_secs(3));
+    let killed = Instant::now();
+    cluster.brokers[master].kill();
+    let took = time_until(sends, killed);
+    cluster.brokers[master].start();
+    took
+}
+
+#[test]
+#[ignore = "a measurement of some minutes"]
+fn what_100_000_topics_cost() {
+    let mut sets = Sets { others: Vec::new(), cluster: Cluster::start(ClusterSpec::one_controller()) };
+    (1..SETS).for_each(|_| sets.add());
+    sets.admin("updateTopic -c C -t orders -r 1 -w 1");
+    println!("failover with 1 topic: {:?}", median(|_| failover(&mut sets.cluster)));
+
+    let began = Instant::now();
+    for first in (0..TOPICS).step_by(LIST) {
+        let topic = |number| json!({ "topicName": format!("topic-{number}"), "readQueueNums": 1, "writeQueueNums": 1 });
+        let body = json!({ "topicConfigList": Vec::from_iter((first..first + LIST).map(topic)) }).to_string();
+        let request = Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body);
+        let answer = wire::call(sets.address(1 + first / LIST % (SETS - 1)), request, TIMEOUT).expect("an answer");
+        assert_eq!(answer.code, OK, "{:?}", answer.remark);
+    }
+    println!("{TOPICS} topics declared in {:?}", began.elapsed());
+    println!("failover with {TOPICS} topics: {:?}", median(|_| failover(&mut sets.cluster)));
+
+    let change = |round: usize| {
+        std::thread::sleep(Duration::from_secs(1));
+        let (began, value) = (Instant::now(), round.is_multiple_of(2).to_string());
+        sets.admin(&format!("updateTopic -b B -t orders -a +expireUnread={value}"));
+        let has_it =
+            |set| sets.topic(set, "orders").is_some_and(|it| it.attributes.get("expireUnread") == Some(&value));
+        time_until(|| (0..SETS).all(has_it), began)
+    };
+    println!("a change reaches {SETS} sets in {:?}", median(change));
+}
