@@ -268,6 +268,17 @@ fn a_reply_finds_a_requester_that_is_connected_to_another_set() {
     assert_eq!((&pushed.body[..], replying.join().unwrap().code), (&b"the answer"[..], OK));
 }
 
+#[test]
+fn a_set_that_leaves_its_controllers_forgets_the_declaration() {
+    let mut sets = Sets::start(2);
+    sets.admin("updateTopic -c C -t orders");
+    sets.admin("retireSet -b broker-b -r 1s");
+    sets.node(1).stop();
+    sets.node(1).set_keys(&["enableControllerMode=false"]);
+    sets.restart(1);
+    wait_until("it takes sends", TIMEOUT, || sets.send(1, "orders") == OK);
+}
+
 /// The second set has run alone, as each did before it had a declaration.
 #[test]
 fn sets_that_disagree_keep_their_values_until_an_operator_chooses() {

@@ -44,7 +44,7 @@ fn a_rolling_upgrade_from_below_the_lowest_version_fails_no_send() {
 fn a_rolling_upgrade_of_sets_that_disagree_widens_no_right() {
     let (released, today) = (Programs::released(), Programs::today());
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
-    let mut second = cluster.prepare_replica("second", "broker-b", &[]);
+    let mut second = cluster.prepare_replica("broker-b", "broker-b", &[]);
     cluster.nodes_mut().chain([&mut second]).for_each(|it| released.install(it));
     cluster.start_in_order();
     second.start();

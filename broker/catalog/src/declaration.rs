@@ -241,9 +241,9 @@ impl Declaration {
         self.names(Kind::Set).filter_map(|name| Some((name.to_string(), self.state(name)?))).collect()
     }
 
-    /// Whether the declaration has all that this set has brought along.
+    /// Whether the declaration has all that this set has brought along, as far as this copy can tell.
     pub fn has_joined(&self, set: &str) -> bool {
-        self.state(set).is_some_and(|state| state != SetState::Joining)
+        !self.is_detached && self.state(set).is_some_and(|state| state != SetState::Joining)
     }
 
     pub fn is_retired(&self, set: &str) -> bool {
@@ -310,6 +310,14 @@ impl Declaration {
             self.version = at.after(&self.version);
         }
         !entries.is_empty()
+    }
+
+    pub(crate) fn forget(&mut self, at: Stamp) -> bool {
+        let has_entries = self.count() > 0;
+        if has_entries {
+            *self = Declaration { version: at.after(&self.version), ..Declaration::default() };
+        }
+        has_entries
     }
 
     pub(crate) fn detached(&self) -> Declaration {

@@ -85,6 +85,8 @@ pub enum Change {
     Declare(Vec<Arc<Entry>>),
     /// Ends [`Declaration::is_detached`].
     Attach,
+    /// Empties the copy of the declaration, which no longer holds for this set.
+    ForgetDeclaration,
     /// Raises the DataVersions, so that a new master's tables count as newer than any older master's.
     Adopt,
 }
@@ -154,6 +156,7 @@ impl Settings {
             Change::Directory(change) => touched.directory = self.change_directory(&change),
             Change::Declare(entries) => touched.declaration = self.declaration.put(&entries, at),
             Change::Attach => touched.declaration = self.declaration.attach(at),
+            Change::ForgetDeclaration => touched.declaration = self.declaration.forget(at),
             Change::Adopt => {
                 self.topics.version = at.after(&self.topics.version);
                 self.groups.version = at.after(&self.groups.version);
@@ -165,7 +168,8 @@ impl Settings {
 
     /// The attributes that a change of a topic starts from: the cluster's, or else this set's.
     pub fn attributes(&self, topic: &str) -> Option<&Attributes> {
-        self.declaration.attributes(topic).or_else(|| Some(&self.topics.config(topic)?.attributes))
+        let declared = self.declaration.attributes(topic).filter(|_| !self.declaration.is_detached);
+        declared.or_else(|| Some(&self.topics.config(topic)?.attributes))
     }
 
     /// The mode that an operator has set for a group and a topic.

@@ -8,7 +8,7 @@ use crate::broker::Broker;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
 use catalog::StoredBy;
-use catalog::{Clamped, Leadership, LeadershipOptions, Progress};
+use catalog::{Change, Clamped, Leadership, LeadershipOptions, Progress};
 use ha::Refusal;
 use ha::Role;
 use node::clock::wall_ms;
@@ -103,6 +103,10 @@ impl Broker {
         // Fails only when the broker is stopping.
         let _ = self.catalog.become_master(epoch).await;
         if !self.has_declaration() {
+            // The set has left its controllers. A copy that nobody keeps up would lead sends astray.
+            if self.catalog.settings().declaration.count() > 0 {
+                let _or_the_next_master_does = self.catalog.change(vec![Change::ForgetDeclaration]).await;
+            }
             self.catalog.make_current();
         }
         node::task::spawn(catch_up(self.clone(), mastership, revision, stop.clone()));

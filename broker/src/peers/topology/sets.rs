@@ -40,7 +40,8 @@ pub(super) fn of_topic(
 ) -> Sets {
     let known = routed.iter().cloned().chain(own.filter(|_| routed.is_empty()));
     let mut sets: BTreeMap<String, BrokerSet> = known.map(|set| (set.name.clone(), set)).collect();
-    for (name, placement) in declaration.topic(topic).into_iter().flat_map(|it| declaration.placements(it)) {
+    let declared = declaration.topic(topic).filter(|_| !declaration.is_detached);
+    for (name, placement) in declared.into_iter().flat_map(|it| declaration.placements(it)) {
         let away =
             || BrokerSet { name: name.into(), replicas: replicas.of(name).cloned().collect(), ..Default::default() };
         let set = sets.entry(name.to_owned()).or_insert_with(away);

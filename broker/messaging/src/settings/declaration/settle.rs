@@ -132,7 +132,7 @@ impl Master<'_> {
             self.write(&propose::set_state(&self.settings().declaration, self.set(), SetState::Joining), false).await?;
         }
         let settings = self.settings();
-        let has_followed = settings.declaration.has_joined(self.set()) && !settings.declaration.is_detached;
+        let has_followed = settings.declaration.has_joined(self.set());
         if !has_followed && settings.topics.names().any(|topic| self.broker.is_declarable(topic)) {
             for keys in self.all_keys().chunks(AT_A_TIME) {
                 while !self.record(keys, true).await? {}
@@ -141,6 +141,10 @@ impl Master<'_> {
         self.apply(vec![Change::Attach]).await?;
         while !self.settings().declaration.has_joined(self.set()) {
             self.write(&propose::set_state(&self.settings().declaration, self.set(), SetState::Serving), false).await?;
+        }
+        if settings.declaration.is_retired(self.set()) {
+            let advice = "to use it, or a new set of its name, run `mqadmin retireSet --keep`";
+            tracing::warn!(advice, "this broker set is retired, and takes no sends");
         }
         let all = self.all_keys();
         if !self.broker.catalog.is_current() {
