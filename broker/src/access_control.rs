@@ -23,7 +23,7 @@ use proto::{Offset, properties};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use store::Store;
+use store::MessageBytes;
 use tokio_util::sync::CancellationToken;
 
 /// How often the broker looks whether the files of accounts have changed.
@@ -71,7 +71,7 @@ impl AccessControl {
 
     /// Decides about a client's request. An `Err` is the refusal, which the log has, too.
     pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Frame) -> Result<Admission, Frame> {
-        let topic_at = |offset| topic_at(&broker.store, offset);
+        let topic_at = |offset| topic_at(broker, offset);
         let has_topic = |topic: &str| broker.catalog.settings().topics.get(topic).is_some();
         let received = Received {
             command,
@@ -160,8 +160,9 @@ fn has_consumed(catalog: &Catalog, group: &str) -> bool {
 
 /// The topic of the stored message at this place, or the one that it waits for: half messages and delayed ones are in
 /// system topics.
-fn topic_at(store: &Store, offset: Offset) -> Option<String> {
-    let record = store.message_at(offset).ok()??;
+fn topic_at(broker: &Broker, offset: Offset) -> Option<String> {
+    let in_log = broker.store.message_at(offset).ok()?.map(MessageBytes::InLog);
+    let record = in_log.or_else(|| broker.cached_message_at(offset).map(MessageBytes::InMemory))?;
     let record = Record::decode(&record).ok()?;
     let real = properties::get(record.properties, properties::REAL_TOPIC).filter(|_| is_system_topic(record.topic));
     Some(real.unwrap_or(record.topic).to_owned())

@@ -7,9 +7,13 @@
 pub mod restore;
 mod tables;
 mod target;
+pub(crate) mod topic;
 
+use crate::packs::Shelves;
+use crate::server::Server;
 use anyhow::{Context, ensure};
 use archive::{Bucket, History, Location, Marker, Records, S3Bucket, Secrets, Uploader};
+use catalog::attributes::HOUR_MS;
 use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
 use messaging::config::Config;
@@ -34,7 +38,6 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(600);
 /// A change of the settings begins the next round early, but not before this time, nor before ten times as long as the
 /// last round took. So a topic can be restored although it is deleted within seconds.
 const SHORTEST_PERIOD: Duration = Duration::from_millis(200);
-const HOUR_MS: i64 = 3_600_000;
 
 /// Opens the bucket. It is tried again after a failure, because a folder may be mounted later.
 pub type OpenBucket = Arc<dyn Fn() -> Result<Arc<dyn Bucket>, archive::ArchiveError> + Send + Sync>;
@@ -63,7 +66,7 @@ fn secrets(config: &Config) -> anyhow::Result<Option<Secrets>> {
     }))
 }
 
-fn with_secrets(history: History, config: &Config) -> History {
+pub(crate) fn with_secrets(history: History, config: &Config) -> History {
     let config = config.clone();
     history.with_secrets(move || secrets(&config).map_err(|error| format!("{error:#}")))
 }
@@ -93,7 +96,8 @@ pub fn begin_verification(mastership: &Mastership) {
     });
 }
 
-pub async fn run(broker: Arc<Broker>, open: OpenBucket, stop: CancellationToken) {
+pub async fn run(server: Arc<Server>, open: OpenBucket, stop: CancellationToken) {
+    let Server { broker, shelves, .. } = &*server;
     let mut role = broker.role.clone();
     let serve = async {
         loop {
@@ -101,7 +105,8 @@ pub async fn run(broker: Arc<Broker>, open: OpenBucket, stop: CancellationToken)
             match broker.own_mastership() {
                 Some(mastership) => {
                     let master = Master { broker: broker.clone(), mastership };
-                    master.mastership.while_it_lasts(master.serve(&open)).await;
+                    master.mastership.while_it_lasts(master.serve(&open, shelves)).await;
+                    shelves.write_to(None);
                 }
                 None if role.changed().await.is_err() => return,
                 None => {}
@@ -127,7 +132,7 @@ struct Uploaded {
 
 impl Master {
     /// Never ends.
-    async fn serve(&self, open: &OpenBucket) {
+    async fn serve(&self, open: &OpenBucket, shelves: &Shelves) {
         let with_point = SetOnce::new();
         let has_history = self.history_id().is_some();
         let keeping_up = async {
@@ -140,7 +145,9 @@ impl Master {
             };
             self.upload_rounds(uploader, &history, &with_point).await;
         };
-        tokio::join!(biased; keeping_up, self.look_after(&with_point));
+        // By the first point the history has its keys.
+        let offering = async { shelves.write_to(Some(with_point.wait().await.clone())) };
+        tokio::join!(biased; keeping_up, offering, self.look_after(&with_point));
     }
 
     fn period(&self) -> Duration {

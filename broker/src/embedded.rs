@@ -64,7 +64,7 @@ impl Embedded {
         }
         task::spawn(repair::run(rpc.server.clone(), client, never.clone()));
         if let Some(bucket) = bucket {
-            task::spawn(backup::run(rpc.server.broker.clone(), Arc::new(move || Ok(bucket.clone())), never));
+            task::spawn(backup::run(rpc.server.clone(), Arc::new(move || Ok(bucket.clone())), never));
         }
         Ok(Embedded { grpc: FrontEnd::new(rpc.server.clone()), rpc, requests })
     }

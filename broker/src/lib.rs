@@ -33,6 +33,7 @@ mod embedded;
 mod forward;
 mod grpc;
 mod observe;
+mod packs;
 mod peers;
 mod remoting;
 mod router;
@@ -369,7 +370,7 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
         background::save_delays(broker.clone(), stop.clone()).boxed(),
         background::finish_deletions(broker.clone(), stop.clone()).boxed(),
         background::finish_undeletions(broker.clone(), stop.clone()).boxed(),
-        sync::run(broker, server.for_replicas(client.clone()).with_handler(from_master), stop.clone()).boxed(),
+        sync::run(server.clone(), server.for_replicas(client.clone()).with_handler(from_master), stop.clone()).boxed(),
     ];
     tasks.extend(server.broker.tasks(stop));
     tasks
@@ -403,10 +404,11 @@ async fn run(
     tasks.spawn(trends::run(server.clone(), inner.clone()));
     tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
     tasks.spawn(repair::run(server.clone(), server.for_replicas(client.clone()), inner.clone()));
+    tasks.spawn(packs::run(server.clone(), server.for_replicas(client.clone()), inner.clone()));
     tasks.spawn(scrubber::run(server.clone(), inner.clone()));
     if broker.config.has_archive() {
         let location = backup::location(&broker.config);
-        tasks.spawn(backup::run(broker.clone(), Arc::new(move || location.open()), inner.clone()));
+        tasks.spawn(backup::run(server.clone(), Arc::new(move || location.open()), inner.clone()));
     }
     tasks.spawn(provenance::claim_when_proved(broker.clone(), inner.clone()));
     tasks.spawn(acting::run(server.clone(), inner.clone()));

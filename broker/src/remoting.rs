@@ -19,6 +19,7 @@ pub(crate) mod groups;
 mod ha;
 mod lite_topics;
 mod locks;
+mod packs;
 mod progress;
 mod queries;
 mod queues;

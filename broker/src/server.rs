@@ -2,10 +2,12 @@
 //! and operators know of it.
 
 use crate::access_control::AccessControl;
+use crate::backup::topic::LastRestore;
 use crate::disk::scrubber::Scrubber;
 use crate::forward::held::Forward;
 use crate::observe::metrics::ServerMetrics;
 use crate::observe::trends::record::Trends;
+use crate::packs::Shelves;
 use crate::peers::copies::OtherCopies;
 use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;
@@ -48,6 +50,8 @@ pub struct Server {
     pub long_answers: Mutex<LongAnswers>,
     pub copies: OtherCopies,
     pub scrubber: Scrubber,
+    pub(crate) shelves: Arc<Shelves>,
+    pub(crate) last_restore: LastRestore,
     pub metrics: ServerMetrics,
     pub trends: Trends,
     pub presence: Presence,
@@ -132,7 +136,11 @@ impl Server {
         let links = Arc::new(Links { open: Mutex::default(), access_control: access_control.clone() });
         let peers = OtherBrokers::new(client.clone(), topology.clone(), forward.clone());
         let broker = Broker::new(parts, Metrics::new(&mut metrics.registry), links.clone(), Box::new(peers));
+        let shelves = Arc::new(Shelves::new(&broker.config));
+        broker.packs.source.get_or_init(|| shelves.clone());
         Arc::new(Server {
+            shelves,
+            last_restore: LastRestore::default(),
             copies: OtherCopies::new(&broker.config),
             scrubber: Scrubber::new(),
             trends: Trends::default(),

@@ -79,6 +79,7 @@ pub(crate) fn refusal(error: impl Into<OperationError>) -> Frame {
     let (code, remark) = match error.into() {
         Error::NotMaster(why) | Error::Unavailable(why) => (response::SERVICE_NOT_AVAILABLE, why),
         Error::Busy(why) => (response::SYSTEM_BUSY, why),
+        Error::OverLimit(why) => (response::FLOW_CONTROL, why),
         Error::Failed(why) => (response::SYSTEM_ERROR, why),
         Error::Forbidden(why) => (response::NO_PERMISSION, why),
         Error::PullForbidden(by, why) => {

@@ -74,6 +74,7 @@ pub fn action(request: &Frame) -> Option<&'static str> {
         UPDATE_AND_CREATE_TOPIC_LIST => "updateTopicList",
         DELETE_TOPIC_IN_BROKER | DELETE_TOPIC_IN_NAMESRV => "deleteTopic",
         BATON_UNDELETE_TOPIC => "undeleteTopic",
+        BATON_RESTORE_TOPIC => "restoreTopic",
         BATON_DECLARE_SET => "retireSet",
         BATON_CHANGE_SECRET => "rotate-secret",
         UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => "updateSubGroup",

@@ -236,6 +236,14 @@ pub mod request {
     pub const BATON_WATCH_ROLE: i32 = 31060;
     /// Baton, from the same to a replica, first on a connection: the following requests are passed on for clients.
     pub const BATON_RELAY_HELLO: i32 = 31061;
+    /// Baton, between replicas of a set: return a part of a pack.
+    pub const BATON_READ_PACK: i32 = 31070;
+    /// Baton, operator to broker: say what each topic takes in the log and in packs.
+    pub const BATON_TOPIC_STORAGE: i32 = 31071;
+    /// Baton, operator to master: copy a topic's messages from the archive into another topic.
+    pub const BATON_RESTORE_TOPIC: i32 = 31072;
+    /// Baton, operator to master: say how far that is.
+    pub const BATON_RESTORE_STATUS: i32 = 31073;
 }
 
 /// How a request ended (`RemotingSysResponseCode`, `ResponseCode`).

@@ -23,6 +23,10 @@ pub const ENCRYPTED_ARCHIVE_FORMAT: FormatVersion = 5;
 pub const OLD_PASSWORD_FORMAT: FormatVersion = 5;
 /// From this format on, the controllers keep the declaration of each cluster.
 pub const DECLARATION_FORMAT: FormatVersion = 5;
+/// From this format on, messages that have to outlive their file of the log move into packs.
+pub const PACK_FORMAT: FormatVersion = 5;
+/// From this format on, a user may have limits for its sends.
+pub const USER_LIMITS_FORMAT: FormatVersion = 5;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

@@ -30,6 +30,7 @@ mod members;
 mod metadata_follows;
 mod observers;
 mod others_die;
+mod packs;
 mod partition;
 mod planned_change;
 mod power;

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 /// These look for servers: a topic's brokers, all brokers, the controllers' leader.
 const LOOK_UPS: [i32; 3] = [105, 106, 1005];
 /// Commands that need another cluster. `tests/walkthrough/group.rs`, `doctor.rs` and `tests/chaos` run them.
-const ELSEWHERE: [&str; 5] = ["addController", "removeController", "doctor", "archiveStatus", "retireSet"];
+const ELSEWHERE: [&str; 6] =
+    ["addController", "removeController", "doctor", "archiveStatus", "restoreTopic", "retireSet"];
 /// Baton's brokers have nothing to reset.
 const REFUSED: &str = "resetMasterFlushOffset";
 /// It repeats until its output is closed.

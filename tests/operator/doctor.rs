@@ -96,7 +96,7 @@ fn it_finds_what_other_hosts_can_and_cannot_reach() {
 
 #[test]
 fn it_names_a_group_that_keeps_the_log_and_one_that_has_missed_messages() {
-    let keys = ["mappedFileSizeCommitLog=65536", "fileReservedTime=0", "cleanResourceInterval=100"];
+    let keys = ["mappedFileSizeCommitLog=65536", "fileReservedTime=0", "cleanResourceInterval=100", "packEnable=false"];
     let spec = keys.into_iter().fold(ClusterSpec { brokers: 1, ..ClusterSpec::default() }, ClusterSpec::broker_key);
     let cluster = Cluster::start(spec);
     let (nameserver, master) = (&cluster.nameserver_list(), &*cluster.brokers[cluster.wait_master()].address);

@@ -149,6 +149,7 @@ impl Scene {
             format!("getBrokerConfig {at}"),
             format!("getBrokerConfig {on}"),
             format!("updateBrokerConfig {at} -k fileReservedTime -v 72"),
+            format!("topicStorage {at}"),
             format!("scrub {at}"),
             format!("scrub {at} -s"),
             format!("cleanExpiredCQ {on}"),

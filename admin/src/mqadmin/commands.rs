@@ -50,6 +50,7 @@ mod survey;
 mod topic_changes;
 mod topic_deletion;
 mod topic_route;
+mod topic_storage;
 mod topics;
 mod truncated_messages;
 mod update_topic;
@@ -86,6 +87,8 @@ pub(crate) const THEMES: &[(&str, &[Command])] = &[
             topic_changes::UPDATE_PERM,
             topic_deletion::DELETE,
             topic_deletion::UNDELETE,
+            topic_storage::RESTORE,
+            topic_storage::STORAGE,
             order::UPDATE,
             topics::ALLOCATE,
         ],

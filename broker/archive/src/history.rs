@@ -27,7 +27,7 @@ type ReadSecrets = dyn Fn() -> Result<Option<Secrets>, String> + Send + Sync;
 /// Cheap to clone. Clones share their keys.
 #[derive(Clone)]
 pub struct History {
-    bucket: Arc<dyn Bucket>,
+    pub(crate) bucket: Arc<dyn Bucket>,
     /// `<cluster>/<set>/<history>`
     folder: Arc<str>,
     pub(crate) marker: Marker,

@@ -5,6 +5,7 @@
 //!                           settings/<epoch>-<number>-<time>    topics, groups and users
 //!                           points/<…>-<time>-<log begin>       consumers' progress, and the log and settings for it
 //!                           keys/<epoch>-<number>               the keys of all others, which the shared secret opens
+//!                           packs/<pack>/<part>                 messages that have outlived their file of the log
 //!                           news                                in a folder: the names of the newest objects
 //! <cluster>.<set>.archive                                       in a folder: shows that its disk is mounted
 //! ```
@@ -19,6 +20,7 @@
 //! - `history` reads and writes them, through a [`Bucket`]. `location` opens a `folder`, or a bucket of `s3`, whose
 //!   requests `http` carries. `marker` notices a folder that is not mounted.
 //! - `uploader` adds to a history, `upkeep` expires and verifies it, and `follower` finds what is new in it.
+//! - `shelf` has the packs of a history, or of a replica without an archive.
 //!
 //! This crate does not look into the tables. The broker encodes them, and makes a store of them again.
 
@@ -37,6 +39,7 @@ mod names;
 mod plan;
 mod s3;
 mod secrets;
+mod shelf;
 mod upkeep;
 mod uploader;
 mod users;
@@ -50,6 +53,7 @@ pub use names::{ChunkName, PointName};
 pub use plan::Piece;
 pub use s3::S3Bucket;
 pub use secrets::Secrets;
+pub use shelf::Shelf;
 pub use uploader::{Log, Records, Snapshot, Uploader};
 pub use users::StoredUsers;
 

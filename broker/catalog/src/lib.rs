@@ -40,6 +40,7 @@ pub use handle::Catalog;
 pub use leadership::{Leadership, LeadershipOptions, StoredBy};
 pub use limit::{Limit, use_small_limits};
 pub use progress::locks::LockedQueue;
+pub use progress::packs::{Pack, PackState, PackTable};
 pub use progress::pops::{InFlight, InFlightRun, PopChange, PopProgress};
 pub use progress::snapshot::{ByQueue, OffsetFile, WITH_POPS};
 pub use progress::update::{Edit, Update};

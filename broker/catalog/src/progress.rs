@@ -8,6 +8,7 @@
 pub(crate) mod delays;
 pub(crate) mod locks;
 mod offsets;
+pub(crate) mod packs;
 pub(crate) mod pops;
 pub(crate) mod snapshot;
 pub(crate) mod update;
@@ -15,11 +16,13 @@ pub(crate) mod update;
 use delays::DelayTable;
 use locks::{LockTable, LockedQueue};
 use offsets::{OffsetTable, key};
+use packs::{Pack, PackTable};
 use pops::{PopChange, PopProgress};
 use proto::Millis;
 use proto::body::{ConsumerOffsetTable, DataVersion, DelayOffsetTable, TimerProgress};
 use proto::topic::{is_brokers_group, split_key};
 use snapshot::{ByQueue, OffsetFile};
+use std::sync::Arc;
 use update::Edit;
 
 #[derive(Clone, Debug, Default)]
@@ -30,6 +33,7 @@ pub struct Progress {
     locks: LockTable,
     delays: DelayTable,
     archive_history: Option<String>,
+    packs: PackTable,
     revision: u64,
     /// This replica's own edits that are in no update yet.
     edits: Vec<Edit>,
@@ -72,6 +76,8 @@ impl Progress {
             Edit::Remove(keys) => keys.iter().for_each(|key| self.offsets.remove(key)),
             Edit::Lock { queue, holder } => self.locks.set(queue, holder.as_deref()),
             Edit::ArchiveHistory(id) => self.archive_history.clone_from(id),
+            Edit::Pack(pack) => self.packs.put(pack.clone()),
+            Edit::RemovePack { topic, position } => self.packs.remove(topic, *position),
             Edit::Delays(file) => self.delays.replace(file),
         }
     }
@@ -135,6 +141,7 @@ impl Progress {
             reset_queues: self.offsets.resets().clone(),
             lock_table: self.locks.all(),
             archive_history: self.archive_history.clone(),
+            packs: self.packs.all().cloned().collect(),
             journal_line: None,
             lmq_offset_table: Default::default(),
         }
@@ -161,6 +168,7 @@ impl Progress {
         }
         self.offsets.set_resets(file.reset_queues.clone());
         self.archive_history.clone_from(&file.archive_history);
+        self.packs = file.packs.iter().cloned().collect();
         self.locks = LockTable::default();
         file.lock_table.iter().for_each(|(queue, holder)| self.locks.set(queue, Some(holder)));
     }
@@ -173,6 +181,21 @@ impl Progress {
 
     pub fn begin_archive_history(&mut self, id: String) {
         self.record(Edit::ArchiveHistory(Some(id)));
+    }
+
+    // ---- packs
+
+    pub fn packs(&self) -> &PackTable {
+        &self.packs
+    }
+
+    /// Replaces the pack that begins with the same record.
+    pub fn put_pack(&mut self, pack: Pack) {
+        self.record(Edit::Pack(Arc::new(pack)));
+    }
+
+    pub fn remove_pack(&mut self, pack: &Pack) {
+        self.record(Edit::RemovePack { topic: pack.topic.clone(), position: pack.log.start });
     }
 
     // ---- offsets

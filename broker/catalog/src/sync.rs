@@ -51,7 +51,7 @@ pub struct SyncRequest {
     pub has: SyncVersion,
     /// The last update that the slave has applied and stored.
     pub applied: u64,
-    /// A learner is never elected, so no answer waits for it.
+    /// A learner is never elected, so no answer waits for it. A replica that lacks packs counts as one.
     pub is_learner: bool,
     pub wait: Millis,
     /// Whether [`SyncBody::delta`] is enough. A slave that has lost its tables needs whole ones.

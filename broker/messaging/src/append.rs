@@ -95,6 +95,13 @@ impl Broker {
         Ok(InternalAppend { permit, end: appended.end })
     }
 
+    /// Appends messages together, and waits until they are confirmed.
+    pub async fn put_confirmed(&self, messages: &[Message]) -> Result<(), InternalAppendError> {
+        let appends = Appends { last: Some(self.put_together(messages)?), torn: false };
+        let deposed = || InternalAppendError::NotNow("this replica is not the master any more".to_owned());
+        self.all_confirmed(&appends).await.then_some(()).ok_or_else(deposed)
+    }
+
     /// Waits until this append and everything before it is confirmed, for at most `slaveTimeout`. With a fixed role the
     /// disk may take `syncFlushTimeout` more.
     pub async fn confirmed(&self, put: InternalAppend) -> Ack {

@@ -11,6 +11,7 @@ use crate::counters::statistics::Statistics;
 use crate::error::OperationError;
 use crate::links::{ClientLinks, Peers};
 use crate::mastership::Mastership;
+use crate::packs::Packs;
 use crate::produce::deduplication::answered::AnsweredRepeats;
 use crate::quotas::Quotas;
 use crate::quotas::copy_budget::LogLoad;
@@ -78,6 +79,7 @@ pub struct Broker {
     pub(crate) skips: Mutex<RecentSkips>,
     /// As of the last look at the disks, the one that keeps most first.
     pub lagging_groups: ArcSwap<Vec<LaggingGroup>>,
+    pub packs: Packs,
     pub(crate) lite_topics: Mutex<LiteSubscriptions>,
     pub long_polling: LongPolling,
     pub held_pops: Arc<HeldPops>,
@@ -136,6 +138,7 @@ impl Broker {
             answered_repeats: Mutex::default(),
             skips: Mutex::default(),
             lagging_groups: ArcSwap::default(),
+            packs: Packs::default(),
             lite_topics: Mutex::default(),
             long_polling: LongPolling::default(),
             held_pops: Arc::default(),
@@ -277,14 +280,23 @@ impl Broker {
     /// The record at `offset`, for a request that copies it. Refuses the request if such copies take too much at
     /// present.
     pub(crate) fn record_to_copy(&self, offset: Offset) -> Result<Option<LogSlice>, OperationError> {
+        self.copying(offset, || Ok(self.store.message_at(offset)?))
+    }
+
+    /// [`Broker::record_to_copy`] for a record that `read` gives.
+    pub(crate) fn copying<R: AsRef<[u8]>>(
+        &self,
+        offset: Offset,
+        read: impl FnOnce() -> Result<Option<R>, OperationError>,
+    ) -> Result<Option<R>, OperationError> {
         let load = self.log_load();
         if !self.quotas.copies.lock().has_room(monotonic_ms(), load) {
             let why = "too many bytes of stored messages are copied at present; ask again, or send the message itself";
             NOT_COPIED.log(|suppressed| tracing::warn!(offset, suppressed, "refused to copy a message: {why}"));
             return Err(OperationError::Busy(why.into()));
         }
-        let record = self.store.message_at(offset)?;
-        self.quotas.copies.lock().spend(record.as_ref().map_or(0, |it| it.len()));
+        let record = read()?;
+        self.quotas.copies.lock().spend(record.as_ref().map_or(0, |it| it.as_ref().len()));
         Ok(record)
     }
 

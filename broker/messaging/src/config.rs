@@ -211,6 +211,9 @@ pub struct Config {
     /// From `diskSpaceCleanForciblyRatio` on, the broker also deletes its oldest files that have not expired. Consumers
     /// lose what they have not read. On a full disk the oldest delayed messages and timers are lost, too.
     pub clean_file_forcibly_enable: bool,
+    /// Messages that have to outlive their file of the log move into [packs](RETENTION.md). Otherwise they keep the
+    /// file. Default: `true` with Baton's controllers, else `false`, because RocketMQ's brokers cannot read packs.
+    pub pack_enable: Option<bool>,
     /// The broker keeps at most this much of what was cut from the commit log (`truncated/`). It keeps the newest
     /// parts that fit. Below `diskSpaceCleanForciblyRatio` it also keeps the newest part if that is too large, and all
     /// parts until it is in sync. Unit: bytes.

@@ -33,6 +33,8 @@ pub enum OperationError {
     Unavailable(String),
     /// A limit is reached for the moment.
     Busy(String),
+    /// A topic or a user is beyond the limit that an operator has set.
+    OverLimit(String),
     Failed(String),
     Forbidden(String),
     PullForbidden(ForbiddenBy, String),

@@ -10,6 +10,7 @@
 //! - `produce` has sends, messages that consumers send back, recalls, ends of transactions.
 //! - `consume` has pulls, pops, their receipts, consumer offsets, lite topics. `consume/skips` is the one place at
 //!   which a group goes on without a delivery, and `consume/unread` keeps the log for those that are behind.
+//! - `packs` serves the messages that have outlived their file of the log.
 //! - `append` appends and confirms what the broker itself writes.
 //! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
 //!   stopped (S13).
@@ -37,6 +38,7 @@ mod limit;
 mod links;
 mod mastership;
 mod operation;
+pub mod packs;
 pub mod produce;
 mod promotion;
 mod quotas;

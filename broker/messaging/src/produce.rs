@@ -2,6 +2,7 @@
 
 pub(crate) mod deduplication;
 mod end_transaction;
+mod limits;
 mod recall;
 pub(crate) mod send;
 pub(crate) mod send_back;

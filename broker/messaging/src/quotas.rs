@@ -3,6 +3,7 @@
 mod coming_queues;
 pub(crate) mod copy_budget;
 pub(crate) mod creations;
+mod rates;
 
 use crate::error::OperationError;
 use coming_queues::ComingQueues;
@@ -10,6 +11,7 @@ use copy_budget::CopyBudget;
 use creations::Creations;
 use node::fair_semaphore::FairSemaphore;
 use parking_lot::Mutex;
+use rates::Rates;
 use std::net::IpAddr;
 use std::sync::atomic::AtomicU64;
 
@@ -50,6 +52,8 @@ pub struct Quotas {
     /// When a producer's send was last appended, on the monotonic clock. Copies leave room for producers.
     pub(crate) sent_at: AtomicU64,
     pub(crate) light_queues: Mutex<ComingQueues>,
+    pub(crate) topic_rates: Mutex<Rates>,
+    pub(crate) user_rates: Mutex<Rates>,
     /// Limits how many long answers of each kind are computed at a time.
     pub long_work: [FairSemaphore; 8],
 }
@@ -57,8 +61,8 @@ pub struct Quotas {
 impl Default for Quotas {
     fn default() -> Quotas {
         let long_work = std::array::from_fn(|_| FairSemaphore::new(LONG_WORK));
-        let (creations, copies, sent_at, light_queues) = Default::default();
-        Quotas { creations, copies, sent_at, light_queues, long_work }
+        let (creations, copies, sent_at, light_queues, topic_rates, user_rates) = Default::default();
+        Quotas { creations, copies, sent_at, light_queues, topic_rates, user_rates, long_work }
     }
 }
 

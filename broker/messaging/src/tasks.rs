@@ -26,6 +26,7 @@ impl Broker {
             deduplication::run(self.clone(), stop.clone()).boxed(),
             group_facts::run(self.clone(), stop.clone()).boxed(),
             declaration::run(self.clone(), stop.clone()).boxed(),
+            crate::packs::load::run(self.clone(), stop.clone()).boxed(),
             wake_readers(self.clone(), stop.clone()).boxed(),
         ]
     }

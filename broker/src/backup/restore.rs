@@ -150,7 +150,7 @@ async fn choose_history(config: &Config, options: &Options, mark: Option<&Mark>)
 
 /// The last point before `until_ms`, and an offset below which the log has all messages up to that time, if the archive
 /// tells one. After an outage the next point may be hours and several masters later.
-async fn choose_point(history: &History, until_ms: Option<i64>) -> anyhow::Result<(Point, Option<Offset>)> {
+pub(super) async fn choose_point(history: &History, until_ms: Option<i64>) -> anyhow::Result<(Point, Option<Offset>)> {
     let Some(until_ms) = until_ms else {
         let newest = history.newest_point().await?.context("the history has no point")?;
         return Ok((history.point(newest).await?, None));

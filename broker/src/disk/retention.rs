@@ -7,7 +7,8 @@
 //! | is almost full | when it has expired, or with `cleanFileForciblyEnable` | a message in it waits |
 //! | has refused a file | the same | a message in it waits, and `cleanFileForciblyEnable` is off |
 //!
-//! A message also waits while a group has not read it, unless its file is deleted forcibly.
+//! A message also waits while a group has not read it, or for its topic's `reserve.time`, until it is in a pack
+//! ([`crate::packs`]) or its file is deleted forcibly.
 //! A master never deletes what a connected member of the SyncStateSet lacks.
 //! An open transaction keeps no file that is deleted forcibly.
 //! Only the disk of the log counts for `cleanFileForciblyEnable`.
@@ -18,6 +19,7 @@ use ha::HaStatus;
 use messaging::config::Config;
 use messaging::consume::{BOUND_TO, UnreadMessages};
 use messaging::disk_space::{self, Space};
+use messaging::packs::usage;
 use messaging::settings::kept_for_undeletion;
 use messaging::{Broker, waiting};
 use node::clock::{monotonic_ms, wall_ms};
@@ -36,7 +38,7 @@ const CORRECTED_WITHIN_MS: i64 = 3_600_000;
 
 /// Notices a wall clock that was set ahead. By a wrong one all files may have expired.
 #[derive(Default)]
-struct ClockLeaps {
+pub(crate) struct ClockLeaps {
     /// Wall clock minus monotonic clock at the last look.
     ahead: Option<i64>,
     /// On the monotonic clock.
@@ -45,7 +47,7 @@ struct ClockLeaps {
 
 impl ClockLeaps {
     /// Whether the wall clock may be wrong. Both times are in ms.
-    fn is_doubtful(&mut self, monotonic: i64, wall: i64) -> bool {
+    pub(crate) fn is_doubtful(&mut self, monotonic: i64, wall: i64) -> bool {
         let ahead = wall - monotonic;
         let leap = self.ahead.replace(ahead).map_or(0, |before| ahead - before);
         if leap.abs() > LEAP_MS {
@@ -72,6 +74,7 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
         // Before the disk is measured, because an operator may delete that folder at any moment.
         let old_log = dledger_store::kept_folder(&broker.config);
         name_lagging_groups(&broker).await;
+        measure_topics(&broker).await;
         let (mut space, mut fullest) = (disk_space::space(&folder), limit_sends(&broker));
         // A small disk or a quota may have no room for a whole file although it is far below all thresholds.
         if broker.store.lacks_room() {
@@ -112,6 +115,26 @@ pub async fn name_lagging_groups(broker: &Arc<Broker>) {
     {
         tracing::warn!(advice = new.cure(), "{new}; no file expires before it has read on");
     }
+}
+
+/// The size of the disk with the packs, if it is so full that the topics which fill it get no sends.
+pub fn full_disk(broker: &Broker) -> Option<u64> {
+    let (config, space) = (broker.live(), disk_space::space(&broker.config.root()));
+    let refuses = config.disk_space_warning_level_ratio < 100 && !config.clean_file_forcibly_enable;
+    (refuses && space.is_almost_full(&config)).then_some(space.total)
+}
+
+/// Finds the topics that are beyond their `limit.storage`, or fill the disk.
+async fn measure_topics(broker: &Arc<Broker>) {
+    let reader = broker.clone();
+    let measure = move || usage::measure(&reader, &usage::watched(&reader), full_disk(&reader));
+    let Ok(topics) = node::task::blocking(measure).await else { return };
+    let before = broker.packs.usage.load_full();
+    for new in topics.iter().filter(|it| it.fills_disk && !before.get(&it.topic).is_some_and(|old| old.fills_disk)) {
+        let (topic, kept_for, advice) = (&new.topic, new.kept_for(), new.cure());
+        tracing::warn!(topic, kept_for, advice, "the disk is almost full: sends to a topic that fills it are refused");
+    }
+    broker.packs.usage.store(Arc::new(topics.into_iter().map(|it| (it.topic.clone(), it)).collect()));
 }
 
 /// Applies `diskSpaceWarningLevelRatio` to the store's fullest disk, and returns its space.
@@ -261,7 +284,9 @@ impl KeptFrom {
             FreeSpace::Forced => Offset::MAX,
             // Any message may be unread, until a master's tables say otherwise.
             _ if broker.check_tables().is_err() => 0,
-            _ => UnreadMessages::find(broker).first_position(),
+            _ if broker.is_master() => UnreadMessages::find(broker).first_position(),
+            // Only the master knows that each of its successors has a pack listed. It then deletes its own file.
+            _ => UnreadMessages::with_packs_below(broker, needed_from).first_position(),
         };
         KeptFrom { members, waiting, all: members.min(others).min(dispatched).min(waiting).min(unread) }
     }

@@ -46,6 +46,10 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     let cluster = &session.cluster;
     let sets = cluster.sets(topic).await?;
     let arrived: usize = request.messages.iter().map(|it| it.body.len()).sum();
+    cluster
+        .broker()
+        .check_user_limits(&session.user, || [request.messages.len(), arrived])
+        .map_err(status::of_error)?;
     let only_type = cluster.message_type(topic, &sets).await?;
     let mut messages = checked(&cluster.broker().live(), topic, only_type, request.messages)?;
     if arrival.abilities().makes_ids_per_call {

@@ -21,7 +21,7 @@ pub fn of_answer(answer: Frame) -> Status {
         SLAVE_NOT_AVAILABLE => return Code::HaNotAvailable.because("the message is stored, but no slave can copy it"),
         _ if answer.ext.contains_key(MAY_HAVE_EFFECT) => Code::ProxyTimeout,
         NOT_LEADER_FOR_QUEUE => Code::PreconditionFailed,
-        SYSTEM_BUSY => Code::TooManyRequests,
+        SYSTEM_BUSY | FLOW_CONTROL => Code::TooManyRequests,
         NO_PERMISSION => Code::Forbidden,
         INVALID_PARAMETER | MESSAGE_ILLEGAL | ILLEGAL_OPERATION => Code::BadRequest,
         TOPIC_NOT_EXIST => Code::TopicNotFound,

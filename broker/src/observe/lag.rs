@@ -79,7 +79,7 @@ fn all(broker: &Broker) -> Vec<Lag> {
         }
         let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
         for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
-            let age_ms = |offset| now - broker.store.store_time(topic, queue_id, offset).unwrap_or(now);
+            let age_ms = |offset| now - broker.time_not_after(topic, queue_id, offset).unwrap_or(now);
             if at.lag() > 0 {
                 lag.messages += at.lag();
                 lag.age_ms = lag.age_ms.max(age_ms(at.consumer_offset));

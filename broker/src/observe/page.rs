@@ -11,6 +11,7 @@ use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};
 use node::shared_page::Headers;
 use proto::BrokerId;
+use proto::body::Storage;
 use proto::remoting::MAX_FRAME;
 use proto::topic::SCHEDULE_TOPIC;
 use std::sync::atomic::Ordering;
@@ -25,6 +26,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     roles(&mut gauges, broker);
     storage(&mut gauges, broker);
     care(&mut gauges, server);
+    topics(&mut gauges, server);
     let settings = broker.catalog.settings();
     let ((producers, consumers), conflicts) = {
         let clients = broker.clients.lock();
@@ -151,6 +153,25 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
         (labels(&it.topic).into_iter().chain([("consumer_group", it.group.clone())]).collect(), it.bytes as f64)
     });
     gauges.many("baton_unread_kept_bytes", "Bytes of the log that stay for a group which is far behind", held);
+}
+
+fn topics(gauges: &mut Gauges, server: &Server) {
+    let Storage { topics, problems, lacking_packs } = crate::packs::watched_storage(server);
+    let with = |topic: &str, name, value: &str| labels(topic).into_iter().chain([(name, value.to_owned())]).collect();
+    let bytes = topics.iter().flat_map(|it| {
+        let places = [("log", it.log_bytes), ("packs", it.local_pack_bytes), ("archive", it.archived_pack_bytes)];
+        places.map(|(place, bytes)| (with(&it.topic, "place", place), bytes as f64))
+    });
+    gauges.many("baton_topic_bytes", "Of a topic with packs, a reserve.time or a limit.storage", bytes);
+    let groups =
+        topics.iter().flat_map(|it| it.groups.iter().map(|group| (with(&it.topic, "consumer_group", group), 1.0)));
+    gauges.many("baton_topic_kept_for_group", "1 for a group that has yet to read packs of a topic", groups);
+    let reserved = topics.iter().filter_map(|it| Some((labels(&it.topic), it.reserve_hours? as f64 * 3_600.0)));
+    gauges.many("baton_topic_reserve_seconds", "A topic's reserve.time", reserved);
+    let limits = topics.iter().filter_map(|it| Some((labels(&it.topic), it.limit_bytes? as f64)));
+    gauges.many("baton_topic_limit_bytes", "A topic's limit.storage", limits);
+    gauges.one("baton_pack_problems", "Reasons why packs cannot be written, copied or read", problems.len() as f64);
+    gauges.one("baton_lacking_packs", "Packs that belong into this store, and are not there", lacking_packs as f64);
 }
 
 fn care(gauges: &mut Gauges, server: &Server) {

@@ -9,7 +9,9 @@ mod returning_master;
 pub(crate) use returning_master::take_over_progress;
 
 use crate::background;
+use crate::packs::{Shelves, lacks_any};
 use crate::peers::queue_tables::from_table;
+use crate::server::Server;
 use bytes::{Bytes, BytesMut};
 use catalog::Update;
 use catalog::follower::{Follower, Input, Log, Next, Output};
@@ -79,8 +81,8 @@ pub(crate) enum SyncError {
     OtherFileSize { own: u64, masters: u64 },
 }
 
-pub async fn run(broker: Arc<Broker>, client: Client, stop: CancellationToken) {
-    let mut role = broker.role.clone();
+pub async fn run(server: Arc<Server>, client: Client, stop: CancellationToken) {
+    let mut role = server.broker.role.clone();
     loop {
         let following = following(&mut role);
         let changed = async {
@@ -96,7 +98,7 @@ pub async fn run(broker: Arc<Broker>, client: Client, stop: CancellationToken) {
             biased;
             () = stop.cancelled() => return,
             () = changed => {}
-            () = follow(&broker, &client, following.as_ref()) => {}
+            () = follow(&server, &client, following.as_ref()) => {}
         }
     }
 }
@@ -112,7 +114,8 @@ fn following(role: &mut watch::Receiver<ha::RoleState>) -> Option<FollowedMaster
 }
 
 /// Polls the master until the caller drops this future.
-async fn follow(broker: &Arc<Broker>, client: &Client, following: Option<&FollowedMaster>) {
+async fn follow(server: &Server, client: &Client, following: Option<&FollowedMaster>) {
+    let broker = &server.broker;
     let Some(following) = following else { return std::future::pending().await };
     if broker.catalog.follow(following.epoch).await.is_err() {
         return std::future::pending().await;
@@ -124,7 +127,7 @@ async fn follow(broker: &Arc<Broker>, client: &Client, following: Option<&Follow
     let mut session = Session::new(broker, client, following);
     let (mut pause, mut failing_since) = (RETRY_FIRST, Instant::now());
     loop {
-        let failed = match session.advance().await {
+        let failed = match session.advance(&server.shelves).await {
             Ok(()) => {
                 (pause, failing_since) = (RETRY_FIRST, Instant::now());
                 continue;
@@ -158,23 +161,33 @@ struct Session<'a> {
     following: &'a FollowedMaster,
     follower: Follower,
     next: Next,
+    /// Whether the master has listed packs, which the catalog may not have yet.
+    has_heard_of_packs: bool,
 }
 
 impl<'a> Session<'a> {
     fn new(broker: &'a Arc<Broker>, client: &'a Client, following: &'a FollowedMaster) -> Session<'a> {
-        Session { broker, client, following, follower: Follower::default(), next: Next::FIRST }
+        Session {
+            broker,
+            client,
+            following,
+            follower: Follower::default(),
+            next: Next::FIRST,
+            has_heard_of_packs: false,
+        }
     }
 
     /// Polls or waits once, and carries out what follows from that.
-    async fn advance(&mut self) -> Result<(), SyncError> {
+    async fn advance(&mut self, shelves: &Shelves) -> Result<(), SyncError> {
         let Broker { store, replication, config, catalog, .. } = &**self.broker;
         let input = match self.next {
             Next::Poll { has, applied, may_be_held } => {
+                let lacks_packs = (self.has_heard_of_packs && applied == 0) || lacks_any(self.broker, shelves);
                 let request = SyncRequest {
                     broker_id: self.following.own,
                     has,
                     applied,
-                    is_learner: config.async_learner,
+                    is_learner: config.async_learner || lacks_packs,
                     wait: if may_be_held { WAIT.as_millis() as u64 } else { 0 },
                     takes_delta: !catalog.is_lost(),
                     wants: Wanted::Beginning,
@@ -192,6 +205,9 @@ impl<'a> Session<'a> {
                 Input::Woken
             }
         };
+        if let Input::Answer(_, body) = &input {
+            self.has_heard_of_packs |= body.updates.iter().flatten().any(|it| it.lists_packs());
+        }
         // The epoch first, because the log is cut before it gets that.
         let has_masters_epoch = replication.log_epoch() >= self.following.epoch;
         let log = Log { begin: store.min_offset(), end: store.max_offset(), has_masters_epoch };

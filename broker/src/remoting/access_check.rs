@@ -5,10 +5,12 @@
 //! request has checked the client's rights, and signs the request itself.
 
 use super::Rpc;
-use super::requests::RequestRow;
-use crate::wire::{no_namespaces, refuse, success};
+use super::requests::{Handler, RequestRow};
+use crate::forward::is_repeated_send;
+use crate::wire::{no_namespaces, refuse, send, success};
 use node::audit::Admission;
 use node::remoting::Connection;
+use proto::acl::ACCESS_KEY;
 use proto::code::{request, response};
 use proto::remoting::Frame;
 
@@ -50,11 +52,18 @@ impl Rpc {
         if row.is_public && !connection.is_stranger() {
             return Ok(Admission::Unsigned);
         }
-        control.admit(&self.server.broker, connection, command).map_err(|refusal| {
+        let admission = control.admit(&self.server.broker, connection, command).map_err(|refusal| {
             // A peer with a wrong shared secret names no user, so the users' refusal would mislead.
             let has_failed = self.access.has_asked_for_challenge(connection) && !connection.is_trusted();
             has_failed.then(|| self.access.refuse(connection, command)).flatten().unwrap_or(refusal)
-        })
+        })?;
+        if let (Handler::Send, Admission::Signed, Some(user)) = (row.handler, &admission, command.ext.get(ACCESS_KEY)) {
+            let broker = &self.server.broker;
+            broker
+                .check_user_limits(user, || send::size(command))
+                .map_err(|why| send::refused(broker, is_repeated_send(command), why))?;
+        }
+        Ok(admission)
     }
 
     /// Whether this request needs the shared secret because it is about users, who are kept while they are off. A

@@ -42,12 +42,12 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
         readers.entry(topic).or_default().push(group);
     }
     let mut parts = Vec::new();
-    for topic in broker.store.topics_with_messages("").iter().filter(|topic| !is_system_topic(topic)) {
-        let queues = broker.store.queues_with_messages(topic);
+    for topic in broker.readable_topics().iter().filter(|topic| !is_system_topic(topic)) {
+        let queues = broker.readable_queues(topic);
         // A group without an offset in a queue begins at its first message.
         let behind = |committed: &BTreeMap<i32, i64>| {
             let in_queue = |id: &i32| {
-                let (first, end) = broker.store.queue_bounds(topic, *id)?;
+                let (first, end) = broker.readable_bounds(topic, *id)?;
                 Some(end - committed.get(id).map_or(first, |offset| first.max(*offset)).min(end))
             };
             queues.iter().filter_map(in_queue).sum()

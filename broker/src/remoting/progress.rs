@@ -59,7 +59,10 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
         }
         let (reader, wanted) = (broker.clone(), request.clone());
         // A search by time reads old messages from the disk.
-        let offsets = long_work(&broker, LongWork::Offsets, move || wanted_offsets(&reader, &wanted)).await?;
+        let mut offsets = long_work(&broker, LongWork::Offsets, move || wanted_offsets(&reader, &wanted)).await?;
+        if request.timestamp >= 0 && !(request.queue_id >= Some(0) && request.offset >= Some(0)) {
+            search_packs(&broker, &request, &mut offsets).await?;
+        }
         let (group, topic) = (&request.group, &request.topic);
         let broadcasts = broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
         // Consumers that pop cannot move themselves.
@@ -91,6 +94,22 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
         })
         .await
     })
+}
+
+/// Lowers the offsets of a time to those that packs have.
+async fn search_packs(broker: &Broker, request: &ResetOffsetRequest, offsets: &mut Offsets) -> Result<(), Frame> {
+    for (queue_id, offset) in offsets {
+        let packed =
+            broker.packed_offset_by_time(&request.topic, *queue_id, request.timestamp).await.map_err(refusal)?;
+        *offset = packed.map_or(*offset, |it| it.max(first_for(broker, request, *queue_id)));
+    }
+    Ok(())
+}
+
+/// A reset by time goes back to no message that `reserve.time` hides, unless the group has yet to read it.
+fn first_for(broker: &Broker, ResetOffsetRequest { group, topic, .. }: &ResetOffsetRequest, queue_id: i32) -> i64 {
+    let shown = broker.readable_bounds(topic, queue_id).map_or(0, |_| broker.first_shown(topic, queue_id));
+    broker.catalog.offset(group, topic, queue_id).map_or(shown, |it| it.min(shown))
 }
 
 /// Accounts for a reset that the consumers carry out themselves.
@@ -126,10 +145,10 @@ fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offse
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
     existing_group(&broker.config, &broker.catalog.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
-    let bounds = |queue_id| broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+    let bounds = |queue_id| broker.readable_bounds(topic, queue_id).unwrap_or((0, 0));
     let at_time = |queue_id| match *timestamp {
         ..0 => bounds(queue_id).1,
-        _ => broker.store.offset_by_time(topic, queue_id, *timestamp),
+        _ => broker.store.offset_by_time(topic, queue_id, *timestamp).max(first_for(broker, request, queue_id)),
     };
     let Some(queue_id) = request.queue_id.filter(|it| *it >= 0) else {
         return Ok((0..config.read_queue_nums).map(|queue_id| (queue_id, at_time(queue_id))).collect());
@@ -333,7 +352,7 @@ pub(super) fn correction(broker: &Broker, command: &Frame) -> HandledNow {
     let mut correction_offsets = Offsets::new();
     for group in groups.iter().filter(|it| !left_out.contains(it.as_str())) {
         for (queue_id, offset) in offsets_of(group) {
-            let (min, _) = broker.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+            let (min, _) = broker.readable_bounds(topic, queue_id).unwrap_or((0, 0));
             if offset >= min {
                 let lowest = correction_offsets.entry(queue_id).or_insert(offset);
                 *lowest = offset.min(*lowest);

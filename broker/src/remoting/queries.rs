@@ -1,20 +1,21 @@
 //! Handles requests that look for one message: QUERY_MESSAGE (12), VIEW_MESSAGE_BY_ID (33), CONSUME_MESSAGE_DIRECTLY
-//! (309). Every replica answers them from its own log and index.
+//! (309). Every replica answers them from its own log and index, and from packs.
 
 use super::clients;
+use super::work::computed;
 use crate::server::Server;
-use crate::wire::{Handled, HandledNow, header, refusal, refuse, success};
+use crate::wire::{Handled, HandledNow, header, later, refusal, refuse, success};
 use bytes::{Bytes, BytesMut};
-use messaging::Broker;
-use node::remoting::Connection;
+use messaging::{Broker, LongWork};
+use node::remoting::{Connection, Reply};
 use proto::Offset;
 use proto::code::response;
 use proto::header::{ConsumeMessageDirectlyRequest, QueryMessageRequest, QueryMessageResponse, ViewMessageRequest};
 use proto::message::{Record, parse_offset_message_id, replace_store_host};
 use proto::remoting::Frame;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use store::{LogSlice, Store};
+use store::{FoundByKey, LogSlice, Store};
 
 /// Most messages with one key, as RocketMQ's `maxMsgsNumBatch`.
 const MOST: usize = 64;
@@ -26,18 +27,35 @@ const MOST_BYTES: usize = 4 << 20;
 /// A complete index counts its last message as lacking, and that is shorter.
 const INDEX_LAG: Offset = 32 << 20;
 
-pub(super) fn by_key(broker: &Broker, command: &Frame) -> HandledNow {
-    let request: QueryMessageRequest = header(command)?;
+pub(super) fn by_key(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
+    let (broker, request): (_, QueryMessageRequest) = (server.broker.clone(), header(&command)?);
     let is_unique = request.unique_key_query == Some(true);
     let most = if is_unique { MOST_UNIQUE } else { usize::try_from(request.max_num).unwrap_or(0).min(MOST) };
     let times = request.begin_timestamp..=request.end_timestamp;
-    let found = broker.store.query(&request.topic, &request.key, most, MOST_BYTES, times).map_err(refusal)?;
+    let (topic, key, in_times) = (request.topic.clone(), request.key.clone(), times.clone());
+    let query = move |broker: &Broker| broker.store.query(&topic, &key, most, MOST_BYTES, in_times).map_err(refusal);
+    let in_log = computed(&broker, LongWork::Queries, connection, query);
+    later(async move {
+        let found = in_log.await?;
+        let bytes: usize = found.messages.iter().map(|it| it.len()).sum();
+        let room = (most - found.messages.len(), MOST_BYTES.saturating_sub(bytes));
+        if room.0 == 0 || room.1 == 0 || broker.pack_table().live(&request.topic).next().is_none() {
+            return with_key(&broker, found, Vec::new());
+        }
+        let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
+        let packed = broker.packed_by_key((&request.topic, &request.key), times, room).await;
+        with_key(&broker, found, packed.map_err(refusal)?)
+    })
+}
+
+fn with_key(broker: &Broker, found: FoundByKey, packed: Vec<Bytes>) -> HandledNow {
     let header = QueryMessageResponse {
         index_last_update_timestamp: found.last_timestamp,
         index_last_update_phyoffset: found.last_offset,
     };
-    if !found.messages.is_empty() {
-        return Ok(success().with_header(&header).with_body(copied(broker.store_host, &found.messages)));
+    let messages: Vec<&[u8]> = packed.iter().map(|it| &**it).chain(found.messages.iter().map(|it| &**it)).collect();
+    if !messages.is_empty() {
+        return Ok(success().with_header(&header).with_body(copied(broker.store_host, &messages)));
     }
     if found.unindexed_bytes > INDEX_LAG {
         let why =
@@ -55,15 +73,26 @@ pub(super) fn by_key(broker: &Broker, command: &Frame) -> HandledNow {
     Err(refuse(code, why).with_header(&header))
 }
 
-pub(super) fn by_id(broker: &Broker, command: &Frame) -> HandledNow {
-    let request: ViewMessageRequest = header(command)?;
-    Ok(success().with_body(copied(broker.store_host, &[record(&broker.store, request.offset)?])))
+pub(super) fn by_id(broker: &Arc<Broker>, command: &Frame) -> Handled {
+    let ViewMessageRequest { topic, offset } = header(command)?;
+    let answer = |broker: &Broker, message: &[u8]| success().with_body(copied(broker.store_host, &[message]));
+    let missing = match record(&broker.store, offset) {
+        Ok(record) => return Ok(Reply::Now(answer(broker, &record))),
+        Err(missing) if offset >= broker.store.min_offset() => return Err(missing),
+        Err(missing) => missing,
+    };
+    let broker = broker.clone();
+    later(async move {
+        let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
+        let packed = broker.packed_message_at(offset, topic.as_slice()).await.map_err(refusal)?;
+        Ok(answer(&broker, &packed.ok_or(missing)?))
+    })
 }
 
 /// Copies messages for an answer, and names this replica as their store host. They are at the same offsets here.
 /// RocketMQ's tools ask the store host to have a message consumed again, and compare it with the master. The replica
 /// that stored the message may be gone.
-fn copied(store_host: SocketAddr, messages: &[LogSlice]) -> Bytes {
+fn copied(store_host: SocketAddr, messages: &[&[u8]]) -> Bytes {
     let mut body = BytesMut::with_capacity(messages.iter().map(|it| it.len()).sum());
     for message in messages {
         let begin = body.len();

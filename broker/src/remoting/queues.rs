@@ -47,29 +47,34 @@ pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, com
 
 pub(super) fn min_offset(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
-    let (offset, _) = bounds(&broker.store, &request.topic, request.queue_id);
+    let known = broker.readable_bounds(&request.topic, request.queue_id);
+    let offset = known.map_or(0, |_| broker.first_shown(&request.topic, request.queue_id));
     Ok(success().with_header(&OffsetResponse { offset }))
 }
 
 /// Finds a message by its store time. `lower`, the default, is the first message that is not older. `upper` is the last
 /// one that is not newer.
-pub(super) fn offset_by_time(broker: &Broker, command: &Frame) -> HandledNow {
-    let request: SearchOffsetRequest = header(command)?;
-    let (topic, queue_id, timestamp) = (&request.topic, request.queue_id, request.timestamp);
-    let upper = request.boundary_type.as_deref().is_some_and(|it| it.eq_ignore_ascii_case("upper"));
-    let offset = if upper {
-        // The message before the first newer one; 0 if all are newer.
-        (broker.store.offset_by_time(topic, queue_id, timestamp.saturating_add(1)) - 1).max(0)
-    } else {
-        broker.store.offset_by_time(topic, queue_id, timestamp)
-    };
-    Ok(success().with_header(&OffsetResponse { offset }))
+pub(super) fn offset_by_time(broker: &Arc<Broker>, command: &Frame) -> Handled {
+    let SearchOffsetRequest { topic, queue_id, timestamp, boundary_type, .. } = header(command)?;
+    // `upper` is the message before the first newer one; 0 if all are newer.
+    let upper = i64::from(boundary_type.is_some_and(|it| it.eq_ignore_ascii_case("upper")));
+    let time = timestamp.saturating_add(upper);
+    let in_log = broker.store.offset_by_time(&topic, queue_id, time);
+    let shown = broker.readable_bounds(&topic, queue_id).map_or(0, |_| broker.first_shown(&topic, queue_id));
+    let answer = move |first: i64| success().with_header(&OffsetResponse { offset: (first.max(shown) - upper).max(0) });
+    if broker.pack_table().live(&topic).next().is_none() {
+        return Ok(Reply::Now(answer(in_log)));
+    }
+    let broker = broker.clone();
+    later(async move {
+        Ok(answer(broker.packed_offset_by_time(&topic, queue_id, time).await.map_err(refusal)?.unwrap_or(in_log)))
+    })
 }
 
 pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
-    let (min, _) = bounds(&broker.store, &request.topic, request.queue_id);
-    let timestamp = broker.store.store_time(&request.topic, request.queue_id, min).unwrap_or(-1);
+    let min = broker.first_shown(&request.topic, request.queue_id);
+    let timestamp = broker.time_not_after(&request.topic, request.queue_id, min).unwrap_or(-1);
     Ok(success().with_header(&GetEarliestMsgStoretimeResponse { timestamp }))
 }
 

@@ -3,8 +3,8 @@
 
 use super::{
     accounts, assignment, backlog, care, cleaning, clients, configuration, connections, declaration, deletions, groups,
-    ha, lite_topics, locks, progress, queries, queues, relays, runtime, slave_sync, statistics, topics, truncated,
-    unserved, users,
+    ha, lite_topics, locks, packs, progress, queries, queues, relays, runtime, slave_sync, statistics, topics,
+    truncated, unserved, users,
 };
 use crate::forward::{ClientRequest, Fallback, Forwarding};
 use crate::server::Server;
@@ -112,7 +112,7 @@ pub(crate) fn of(code: i32) -> RequestRow {
             .named("update_consumer_offset"),
         GET_MAX_OFFSET => master(Connected(queues::max_offset), READ),
         GET_MIN_OFFSET => master(Now(queues::min_offset), READ),
-        SEARCH_OFFSET_BY_TIMESTAMP => master(Now(queues::offset_by_time), READ),
+        SEARCH_OFFSET_BY_TIMESTAMP => master(Later(queues::offset_by_time), READ),
         GET_CONSUMER_LIST_BY_GROUP => master(Connected(clients::consumer_list), READ),
         QUERY_ASSIGNMENT => master(Connected(assignment::query), READ),
         LOCK_BATCH_MQ => master(Repeatable(locks::lock), LOCK).named("lock_batch_mq"),
@@ -153,6 +153,7 @@ pub(crate) fn of(code: i32) -> RequestRow {
         BATON_RELEASE_WRITES => for_replicas(Later(ha::release_writes)),
         BATON_LAST_HEARTBEAT => for_replicas(Later(ha::hears_master)),
         BATON_READ_LOG => for_replicas(Blocking(LogReads, ha::read_log)),
+        BATON_READ_PACK => for_replicas(Connected(packs::read)),
         BATON_METADATA_SYNC => {
             RequestRow { has_offsets: true, exemption: Always, ..for_replicas(Connected(slave_sync::baton)) }
         }
@@ -206,8 +207,8 @@ pub(crate) fn of(code: i32) -> RequestRow {
         AUTH_LIST_ACL => any(Now(users::list_acls)),
         UPDATE_AND_CREATE_ACL_CONFIG..=GET_BROKER_CLUSTER_ACL_CONFIG => any(Connected(accounts::handle)),
 
-        QUERY_MESSAGE => any(Blocking(Queries, queries::by_key)),
-        VIEW_MESSAGE_BY_ID => any(Now(queries::by_id)),
+        QUERY_MESSAGE => any(Connected(queries::by_key)),
+        VIEW_MESSAGE_BY_ID => any(Later(queries::by_id)),
         CONSUME_MESSAGE_DIRECTLY => any(Connected(queries::consume_directly)),
         QUERY_CONSUME_QUEUE => any(Blocking(Queries, queues::entries)),
         GET_EARLIEST_MSG_STORETIME => any(Now(queues::earliest_time)),
@@ -217,6 +218,8 @@ pub(crate) fn of(code: i32) -> RequestRow {
         BATON_MOVE_DEAD_LETTERS => any(Later(backlog::move_dead_letters)),
         BATON_DECLARATION => any(Blocking(Tables, declaration::summary)),
         BATON_DECLARE_SET => any(Later(declaration::set_state)),
+        BATON_TOPIC_STORAGE => any(Connected(packs::storage)),
+        BATON_RESTORE_TOPIC | BATON_RESTORE_STATUS => any(Connected(packs::restore_topic)),
         BATON_ARCHIVE_STATUS => any(Now(care::archive_status)),
         BATON_VERIFY_ARCHIVE => any(Now(care::verify_archive)),
         VIEW_BROKER_STATS_DATA => any(Now(statistics::view)),

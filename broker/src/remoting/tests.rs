@@ -23,6 +23,7 @@ mod held_writes;
 mod large;
 mod light_queues;
 mod new_groups;
+mod packs;
 mod pipelines;
 mod pop;
 mod priorities;

@@ -4,7 +4,6 @@
 
 use super::work::declared;
 use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
-use catalog::attributes::RESERVE_TIME;
 use catalog::declaration::propose::Reach;
 use catalog::topics::Repeats;
 use catalog::{Change, Settings, attributes, topics};
@@ -166,12 +165,7 @@ pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let change = |broker: &Broker, settings: &Settings, topic: TopicConfig| -> Result<Change, Frame> {
         let current = settings.attributes(&topic.topic_name);
         let topic = TopicConfig { attributes: changed(settings, current, &topic.attributes)?, ..topic };
-        let mut accepted = current.cloned().unwrap_or_default();
-        // What was exported from RocketMQ has to load.
-        if let Some(hours) = topic.attributes.get(RESERVE_TIME).filter(|hours| *hours != "-1") {
-            accepted.insert(RESERVE_TIME.to_owned(), hours.clone());
-        }
-        validate(broker, &topic, Some(&accepted))?;
+        validate(broker, &topic, current)?;
         without_harm(broker, topic)
     };
     let decide = move |broker: &Broker, settings: &Settings| {
@@ -239,8 +233,8 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let mut table = TopicStatsTable { topic_put_tps, ..Default::default() };
     let queues = config.read_queue_nums.max(config.write_queue_nums);
     for queue_id in (0..queues).chain(queues_from(&broker.store, &topic, queues)) {
-        let (min, max) = broker.store.queue_bounds(&topic, queue_id).unwrap_or((0, 0));
-        let last = if max > min { broker.store.store_time(&topic, queue_id, max - 1) } else { None };
+        let (min, max) = broker.readable_bounds(&topic, queue_id).unwrap_or((0, 0));
+        let last = if max > min { broker.time_not_after(&topic, queue_id, max - 1) } else { None };
         let offset = TopicOffset {
             last_update_timestamp: last.unwrap_or(0).max(0),
             max_offset: max.max(0),

@@ -11,7 +11,7 @@ use proto::acl::ACCESS_KEY;
 use proto::body::{AclInfo, KNOWS_OLD_PASSWORDS, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
-use proto::release::{LOWEST_VERSION, OLD_PASSWORD_FORMAT};
+use proto::release::{LOWEST_VERSION, OLD_PASSWORD_FORMAT, USER_LIMITS_FORMAT};
 use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,9 +33,23 @@ pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let decide = move |broker: &Broker, settings: &catalog::Settings| {
         settings.directory.check(&change, caller(broker, &command)?.as_deref()).map_err(refused)?;
         check_old_password(broker, &change)?;
+        check_limits(broker, &change)?;
         Ok(catalog::Change::Directory(change.clone()).into())
     };
     declared(broker, decide, success().with_ext(KNOWS_OLD_PASSWORDS, true))
+}
+
+/// Refuses limits that a replica of the last release would forget.
+fn check_limits(broker: &Broker, change: &Change) -> Result<(), Frame> {
+    let (Change::CreateUser(info) | Change::UpdateUser(info)) = change else { return Ok(()) };
+    let version = *broker.replication.format_version().borrow();
+    if info.baton_limit_messages.max(info.baton_limit_bytes) > Some(0)
+        && (LOWEST_VERSION..USER_LIMITS_FORMAT).contains(&version)
+    {
+        let remark = format!("limits need format version {USER_LIMITS_FORMAT}: run `mqadmin raiseFormatVersion`");
+        return Err(refuse(response::SYSTEM_ERROR, remark));
+    }
+    Ok(())
 }
 
 /// Refuses an old password that would not stay.

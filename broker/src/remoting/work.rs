@@ -18,13 +18,23 @@ pub(crate) fn blocking(
     connection: &Connection,
     work: impl FnOnce(&Broker) -> HandledNow + Send + 'static,
 ) -> Handled {
+    later(computed(broker, kind, connection, work))
+}
+
+/// [`blocking`] for a handler that goes on afterwards.
+pub(super) fn computed<T: Send + 'static, W: FnOnce(&Broker) -> Result<T, Frame> + Send + 'static>(
+    broker: &Arc<Broker>,
+    kind: LongWork,
+    connection: &Connection,
+    work: W,
+) -> impl Future<Output = Result<T, Frame>> + use<T, W> {
     let (broker, from, quota) = (broker.clone(), connection.source.ip(), connection.long_work.clone());
-    later(async move {
+    async move {
         let reservation = if kind.has_quota() { quota.reserve().await } else { Default::default() };
         let working = broker.clone();
         let work = move || reservation.metered(|| work(&working));
         broker.quotas.computed(kind, Some(from), work).await.map_err(refusal)?
-    })
+    }
 }
 
 pub(crate) async fn long_work<T: Send + 'static>(

@@ -26,7 +26,7 @@ use proto::pop::ReceiptHandle;
 use proto::remoting::{Frame, Language};
 use std::net::IpAddr;
 use std::sync::Arc;
-use store::{GetStatus, LogSlice};
+use store::{GetStatus, MessageBytes};
 use tokio::sync::Notify;
 
 const NO_MESSAGE: &str = "NO_MESSAGE_IN_QUEUE";
@@ -102,7 +102,7 @@ fn pulled(pulled: Pulled) -> Frame {
 }
 
 /// Records one after another, as clients decode them.
-fn concatenated(messages: &[LogSlice]) -> Bytes {
+fn concatenated(messages: &[MessageBytes]) -> Bytes {
     let mut body = BytesMut::with_capacity(messages.iter().map(|it| it.len()).sum());
     node::task::copying(body.capacity(), || messages.iter().for_each(|it| body.extend_from_slice(it)));
     body.freeze()

@@ -22,6 +22,13 @@ pub(crate) fn request(connection: &Arc<Connection>, frame: Frame) -> Result<Clie
     ClientRequest::new(connection, frame, Forwarding::PLAIN, alone)
 }
 
+/// Its messages and its bytes. A batch that cannot be read is refused later.
+pub(crate) fn size(frame: &Frame) -> [usize; 2] {
+    let is_batch = headers::read_send(frame).is_ok_and(|it| it.is_batch);
+    let batch = is_batch.then(|| proto::batch::decode(&frame.body).ok()).flatten();
+    batch.map_or([1, frame.body.len()], |all| [all.len(), all.iter().map(|it| it.body.len()).sum()])
+}
+
 /// Appends a pipeline of one send.
 pub(crate) fn alone(server: &Arc<Server>, request: ClientRequest) -> Reply {
     reply_to_only(pipeline(server, PerSend::from_buf([request]), false))

@@ -12,7 +12,7 @@ mod file;
 mod layout;
 mod query;
 
-pub use layout::IndexSize;
+pub use layout::{IndexSize, keys};
 pub use query::FoundByKey;
 
 use crate::StoreError;

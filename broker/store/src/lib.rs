@@ -28,10 +28,11 @@ mod sync;
 mod wake;
 
 pub use disk::{DiskAccess, DiskObserver};
-pub use index::{FoundByKey, IndexSize};
+pub use index::{FoundByKey, IndexSize, keys};
 pub use log::damage::{Damage, DamageCounts, DamageKind, RepairResult, SkipResult};
 pub use queues::LOST_AND_FOUND;
 pub use queues::delay_levels::DelayLevels;
+pub use queues::read::ByTags;
 pub use recent::{Fingerprint, RecentMessages};
 pub use recovery::log_folder::FOLDER as OWN_FOLDER;
 pub use store::Store;
@@ -199,6 +200,29 @@ impl AsRef<[u8]> for LogSlice {
     }
 }
 
+/// A record for a consumer. The store itself returns only those of the log.
+#[derive(Clone)]
+pub enum MessageBytes {
+    InLog(LogSlice),
+    InMemory(bytes::Bytes),
+}
+
+impl std::ops::Deref for MessageBytes {
+    type Target = [u8];
+    fn deref(&self) -> &[u8] {
+        match self {
+            MessageBytes::InLog(slice) => slice,
+            MessageBytes::InMemory(bytes) => bytes,
+        }
+    }
+}
+
+impl AsRef<[u8]> for MessageBytes {
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
 /// RocketMQ's `GetMessageStatus`. The remark of a pull answer has the same names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GetStatus {
@@ -220,7 +244,7 @@ pub struct GetResult {
     pub min_offset: i64,
     pub max_offset: i64,
     /// One slice per message, in queue order.
-    pub messages: Vec<LogSlice>,
+    pub messages: Vec<MessageBytes>,
     /// The place of each of these messages in the queue. Without a checksum, the one that a record names may be wrong.
     pub offsets: Vec<i64>,
     /// The messages before `next_begin_offset` that the store cannot return, in queue order.

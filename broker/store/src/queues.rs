@@ -8,7 +8,7 @@ pub(crate) mod offsets;
 mod open_files;
 mod pace;
 pub(crate) mod queues_at_stop;
-mod read;
+pub(crate) mod read;
 pub(crate) mod topic_limits;
 mod topics;
 mod undeletion;

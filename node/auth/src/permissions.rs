@@ -264,6 +264,8 @@ pub fn only_reads(code: i32) -> bool {
             | GET_BROKER_CLUSTER_INFO
             | BATON_PROXIES
             | BATON_BACKLOG
+            | BATON_TOPIC_STORAGE
+            | BATON_RESTORE_STATUS
             | BATON_DECLARATION
             | BATON_ARCHIVE_STATUS
             | GET_ALL_TOPIC_LIST_FROM_NAMESERVER

@@ -43,6 +43,8 @@ pub struct User {
     pub password: String,
     pub kind: UserType,
     pub status: UserStatus,
+    /// Messages and bytes that it may send in a second.
+    pub rates: [Option<u64>; 2],
     key: SigningKey,
     /// It signs too, while applications change to `password`. The two are never equal.
     old: Option<(String, SigningKey)>,
@@ -52,7 +54,7 @@ impl User {
     pub fn new(name: &str, password: &str, kind: UserType) -> User {
         let key = SigningKey::new(password);
         let (name, password) = (name.to_owned(), password.to_owned());
-        User { name, password, kind, status: UserStatus::default(), key, old: None }
+        User { name, password, kind, status: UserStatus::default(), rates: [None; 2], key, old: None }
     }
 
     pub fn old_password(&self) -> Option<&str> {
@@ -61,7 +63,7 @@ impl User {
 
     pub(crate) fn with_passwords(&self, password: &str, old: Option<&str>) -> User {
         let old = old.filter(|it| *it != password).map(|it| (it.to_owned(), SigningKey::new(it)));
-        User { status: self.status, old, ..User::new(&self.name, password, self.kind) }
+        User { status: self.status, rates: self.rates, old, ..User::new(&self.name, password, self.kind) }
     }
 
     /// Reads a new user. Words are read without regard to case.
@@ -86,7 +88,9 @@ impl User {
             Some(it) if it.eq_ignore_ascii_case("disable") => UserStatus::Disabled,
             Some(other) => return Err(Refused::word("userStatus", other, "enable or disable")),
         };
-        Ok(User { kind, status, ..self.with_passwords(password, old) })
+        let rate = |given: Option<u64>, present| given.or(present).filter(|it| *it > 0);
+        let rates = [rate(info.baton_limit_messages, self.rates[0]), rate(info.baton_limit_bytes, self.rates[1])];
+        Ok(User { kind, status, rates, ..self.with_passwords(password, old) })
     }
 
     /// The password and the old one.
@@ -109,6 +113,8 @@ impl User {
             password: Some(self.password.clone()),
             baton_old_password: self.old_password().map(str::to_owned),
             baton_next_password: None,
+            baton_limit_messages: self.rates[0],
+            baton_limit_bytes: self.rates[1],
             user_type: Some(kind.to_owned()),
             user_status: Some(status.to_owned()),
         }
@@ -146,7 +152,7 @@ fn given(field: &Option<String>) -> Option<&str> {
 
 impl PartialEq for User {
     fn eq(&self, other: &User) -> bool {
-        let parts = |it: &User| (it.kind, it.status);
+        let parts = |it: &User| (it.kind, it.status, it.rates);
         let has_same_passwords = self.password == other.password && self.old_password() == other.old_password();
         self.name == other.name && has_same_passwords && parts(self) == parts(other)
     }

@@ -12,6 +12,12 @@ pub const KNOWS_OLD_PASSWORDS: &str = "batonKnowsOldPasswords";
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserInfo {
+    /// Bytes of bodies that the user may send to each broker in a second. In a change, 0 removes the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baton_limit_bytes: Option<u64>,
+    /// The same for messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baton_limit_messages: Option<u64>,
     /// In a change: the new password, beside which the present one stays as the old one. It is not in `password`, so
     /// that a broker which cannot keep both changes nothing.
     #[serde(skip_serializing_if = "Option::is_none")]

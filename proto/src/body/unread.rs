@@ -21,12 +21,15 @@ pub struct LaggingGroup {
 
 impl LaggingGroup {
     pub fn cure(&self) -> String {
-        let LaggingGroup { group, topic, .. } = self;
-        format!(
-            "let it consume; or give its messages up with `mqadmin skipAccumulatedMessage -g {group} -t {topic}`, or \
-             for good with `mqadmin deleteConsumerOffset -g {group} -t {topic}`"
-        )
+        cure(&self.group, &self.topic)
     }
+}
+
+pub(super) fn cure(group: &str, topic: &str) -> String {
+    format!(
+        "let it consume; or give its messages up with `mqadmin skipAccumulatedMessage -g {group} -t {topic}`, or for \
+         good with `mqadmin deleteConsumerOffset -g {group} -t {topic}`"
+    )
 }
 
 impl fmt::Display for LaggingGroup {

@@ -204,6 +204,24 @@ header! {
         master_flush_offset: Option<i64> = "masterFlushOffset",
         master_address: Option<String> = "masterAddress",
     }
+    /// BATON_READ_PACK (31070), between replicas of a set. The body of the answer has the part.
+    pub struct ReadPackRequest {
+        broker_name: String = "brokerName",
+        pack: String = "pack",
+        part: String = "part",
+    }
+    /// BATON_TOPIC_STORAGE (31071).
+    pub struct TopicStorageRequest {
+        /// Only the topics with packs, a `reserve.time` or a `limit.storage`, as they were measured last.
+        only_watched: Option<bool> = "onlyWatched",
+    }
+    /// BATON_RESTORE_TOPIC (31072) and BATON_RESTORE_STATUS (31073).
+    pub struct RestoreTopicRequest {
+        topic: String = "topic",
+        new_topic: String = "newTopic",
+        /// In ms since 1970. Without it, all that the archive has.
+        until_ms: Option<i64> = "untilMs",
+    }
     /// BATON_READ_LOG (31008), between replicas of a set. The body of the answer has the bytes.
     pub struct ReadLogRequest {
         broker_name: String = "brokerName",

@@ -22,6 +22,7 @@ pub(super) const DOCTOR: Command = Command {
             GET_CONTROLLER_CONFIG,
             GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
             BATON_DECLARATION,
+            BATON_TOPIC_STORAGE,
         ],
         &async |context, _| {
             let findings = rules::diagnose(&facts::gather(context).await?);

@@ -11,7 +11,9 @@ pub(super) trait Listed {
 
 impl Listed for UserInfo {
     fn facts(&self) -> BTreeSet<(String, String)> {
-        let fact = format!("{:?}", (&self.password, &self.baton_old_password, &self.user_type, &self.user_status));
+        let limits = (self.baton_limit_messages, self.baton_limit_bytes);
+        let fact =
+            format!("{:?}", (&self.password, &self.baton_old_password, &self.user_type, &self.user_status, limits));
         [(self.username.clone().unwrap_or_default(), fact)].into()
     }
 }

@@ -62,6 +62,9 @@ pub(super) const UPDATE: Command = Command {
         old_password::DROP,
         Opt::value("t", "userType", "the userType of user to update").one_of_values(),
         Opt::value("s", "userStatus", "the userStatus of user to update").one_of_values(),
+        Opt::value("limitMessages", "limitMessages", "Baton: messages a second at each broker; 0 for no limit")
+            .one_of_values(),
+        Opt::value("limitBytes", "limitBytes", "Baton: bytes a second at each broker; 0 for no limit").one_of_values(),
     ],
     action: Action::of(&[request::AUTH_GET_USER, request::AUTH_UPDATE_USER], &update_user),
 };
@@ -75,6 +78,9 @@ async fn update_user(context: &Context, given: &Given) -> anyhow::Result<()> {
     } else {
         UserInfo { password, baton_old_password: given.has(old_password::DROP.short).then(String::new), ..user(given) }
     };
+    let limit = |option| given.parse(option, "a number");
+    let user =
+        UserInfo { baton_limit_messages: limit("limitMessages")?, baton_limit_bytes: limit("limitBytes")?, ..user };
     change(context, given, &[about_user(request::AUTH_UPDATE_USER, &user)], "update user").await
 }
 
@@ -433,6 +439,13 @@ fn show_users(context: &Context, given: &Given, users: &[UserInfo]) -> anyhow::R
     };
     context.show(USERS.page(users.iter().map(row)))?;
     old_password::note_users(users);
+    for user in users {
+        let limits = [(user.baton_limit_messages, "messages"), (user.baton_limit_bytes, "bytes")];
+        for (rate, unit) in limits.into_iter().filter_map(|(rate, unit)| Some((rate?, unit))) {
+            let name = user.username.as_deref().unwrap_or_default();
+            crate::mqadmin::note(&format!("{name} may send {rate} {unit} a second to each broker"));
+        }
+    }
     Ok(())
 }
 

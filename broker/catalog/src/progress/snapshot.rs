@@ -1,10 +1,12 @@
 //! All offsets, pops, resets and locks at once: for `consumerOffset.json`, and for a slave that has none.
 
 use super::locks::LockedQueue;
+use super::packs::Pack;
 use super::pops::PopProgress;
 use proto::body::DataVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// In GET_ALL_CONSUMER_OFFSET (43): answer with an [`OffsetFile`]. RocketMQ's brokers ignore this.
 pub const WITH_POPS: &str = "batonWithPops";
@@ -33,6 +35,8 @@ pub struct OffsetFile {
     /// See [`super::update::Edit::ArchiveHistory`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive_history: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub packs: Vec<Arc<Pack>>,
     /// The last line of the journal that this file contains.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub journal_line: Option<u64>,
@@ -46,6 +50,8 @@ impl OffsetFile {
     /// that broker delivers them again.
     pub fn for_one_frame(mut self) -> OffsetFile {
         self.lock_table.clear();
+        // That broker has no packs, so it keeps its log instead.
+        self.packs.clear();
         let mut room = MOST_RUNS_IN_FRAME;
         for progress in self.pop_table.values_mut().flat_map(BTreeMap::values_mut) {
             if let Some(first_left_out) = progress.in_flight.get(room) {

@@ -1,11 +1,13 @@
 //! A change of the progress, as slaves get it and as the journal has it.
 
 use super::locks::LockedQueue;
+use super::packs::Pack;
 use super::pops::PopChange;
 use super::snapshot::OffsetFile;
 use proto::Offset;
 use proto::body::DelayOffsetTable;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// Edits that are applied together or not at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +44,10 @@ pub enum Edit {
     Lock { queue: LockedQueue, holder: Option<String> },
     /// The folder of the archive to which this life of the set is written.
     ArchiveHistory(Option<String>),
+    /// Lists a pack, or changes it.
+    Pack(Arc<Pack>),
+    /// `position` is that of its first record.
+    RemovePack { topic: String, position: Offset },
     /// How far delay levels and timers are delivered.
     Delays(Box<DelayOffsetTable>),
 }
@@ -73,7 +79,15 @@ impl Update {
 
     /// Whether its loss in a power failure would let a group skip messages. The loss of others only repeats some.
     pub(crate) fn must_be_saved(&self) -> bool {
-        self.erases_offsets() || self.has_reset()
+        self.erases_offsets() || self.has_reset() || self.lists_packs()
+    }
+
+    pub fn lists_packs(&self) -> bool {
+        self.edits.iter().any(|edit| match edit {
+            Edit::Pack(_) => true,
+            Edit::Snapshot(file) => !file.packs.is_empty(),
+            _ => false,
+        })
     }
 
     /// A measure of its memory, in units of some 100 bytes. Snapshots are limited by their number instead.
@@ -81,6 +95,7 @@ impl Update {
         let parts = |edit: &Edit| match edit {
             Edit::Offset { popped: Some(change), .. } => 1 + change.progress.in_flight.len(),
             Edit::Remove(keys) => keys.len(),
+            Edit::Pack(pack) => 1 + pack.queues.len() / 4,
             Edit::Delays(delays) => 5 + delays.timers.as_ref().map_or(0, |timers| timers.waiting.len()),
             _ => 0,
         };

@@ -12,8 +12,12 @@ pub type Attributes = BTreeMap<String, String>;
 
 const MESSAGE_TYPE: &str = "message.type";
 const EXPIRE_UNREAD: &str = "expireUnread";
-/// Only RocketMQ's tiered store reads it.
-pub const RESERVE_TIME: &str = "reserve.time";
+/// In hours. With -1, `fileReservedTime` counts.
+const RESERVE_TIME: &str = "reserve.time";
+const LIMIT_MESSAGES: &str = "limit.messages";
+const LIMIT_BYTES: &str = "limit.bytes";
+const LIMIT_STORAGE: &str = "limit.storage";
+pub const HOUR_MS: i64 = 3_600_000;
 /// The parent of the lite topics that a group reads.
 pub const BOUND_TO: &str = "lite.bind.topic";
 const DEDUPLICATE: &str = "deduplicateSends";
@@ -31,14 +35,17 @@ const BOOLEAN: Values = Values::OneOf(&["true", "false"]);
 /// RocketMQ's proxy cannot read a topic with another type, such as `Delay`.
 const MESSAGE_TYPES: [&str; 8] = ["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "LITE", "PRIORITY"];
 
-const OF_TOPICS: [(&str, Values); 7] = [
+const OF_TOPICS: [(&str, Values); 10] = [
     (MESSAGE_TYPE, Values::OneOf(&MESSAGE_TYPES)),
     (DEDUPLICATE, BOOLEAN),
     (EXPIRE_UNREAD, BOOLEAN),
     (EXPIRATION.key, Values::Number(EXPIRATION)),
     ("queue.type", Values::Only("SimpleCQ", "a batch takes one place in a queue")),
     ("cleanup.policy", Values::Only("DELETE", "only the newest message of each key is kept")),
-    (RESERVE_TIME, Values::Only("-1", "messages expire at another age than `fileReservedTime`")),
+    (RESERVE_TIME, Values::AtLeast(-1, "hours")),
+    (LIMIT_MESSAGES, Values::AtLeast(1, "messages a second")),
+    (LIMIT_BYTES, Values::AtLeast(1, "bytes a second")),
+    (LIMIT_STORAGE, Values::AtLeast(1, "bytes")),
 ];
 const OF_GROUPS: [(&str, Values); 7] = [
     (PRIORITY_FACTOR.key, Values::Number(PRIORITY_FACTOR)),
@@ -98,6 +105,33 @@ pub fn expires_unread(topic: &TopicConfig) -> bool {
     topic.attributes.get(EXPIRE_UNREAD).is_some_and(|it| it == "true")
 }
 
+/// How long the topic keeps its messages, in ms. `None` if `fileReservedTime` decides.
+pub fn reserved_ms(topic: &TopicConfig) -> Option<i64> {
+    at_least(topic.attributes.get(RESERVE_TIME)?, 0).map(|hours| hours.saturating_mul(HOUR_MS))
+}
+
+/// What a topic may take in one broker set.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// A second.
+    pub messages: Option<u64>,
+    /// Of bodies, a second.
+    pub bytes: Option<u64>,
+    /// Bytes in log and packs.
+    pub storage: Option<u64>,
+}
+
+impl Limits {
+    pub fn of(topic: &TopicConfig) -> Limits {
+        let get = |key| at_least(topic.attributes.get(key)?, 1).map(|it| it as u64);
+        Limits { messages: get(LIMIT_MESSAGES), bytes: get(LIMIT_BYTES), storage: get(LIMIT_STORAGE) }
+    }
+}
+
+fn at_least(value: &str, least: i64) -> Option<i64> {
+    value.parse().ok().filter(|it| *it >= least)
+}
+
 /// Whether the topic stores a repeated send once. `None` if the broker's setting decides.
 pub fn deduplicates(topic: &TopicConfig) -> Option<bool> {
     topic.attributes.get(DEDUPLICATE)?.parse().ok()
@@ -143,6 +177,8 @@ enum Values {
     Any,
     OneOf(&'static [&'static str]),
     Number(Number),
+    /// With its unit.
+    AtLeast(i64, &'static str),
     /// RocketMQ's default, and what its other values mean.
     Only(&'static str, &'static str),
 }
@@ -155,6 +191,9 @@ impl Values {
             }
             Values::Number(number) if number.parse(value).is_none() => {
                 Err(format!("want {} to {}", number.least, number.most))
+            }
+            Values::AtLeast(least, unit) if at_least(value, *least).is_none() => {
+                Err(format!("want a number of {unit}, at least {least}"))
             }
             Values::Only(default, others) if value != *default => {
                 Err(format!("want {default}, because this broker has no topics in which {others}"))

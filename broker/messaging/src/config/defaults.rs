@@ -59,6 +59,7 @@ impl Default for Config {
             disk_space_clean_forcibly_ratio: 85,
             disk_space_warning_level_ratio: 90,
             clean_file_forcibly_enable: false,
+            pack_enable: None,
             max_truncated_bytes: 10 << 30,
             enabled_append_prop_crc: None,
             scrub_interval_hours: 24,

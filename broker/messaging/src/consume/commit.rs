@@ -12,7 +12,7 @@ impl Broker {
     /// Stores where a group begins in a queue. A queue without messages gets an offset only while half of the table is
     /// free, because one request names all queues of a topic, and any group. False if there is none.
     pub(super) fn commit_first(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
-        let is_empty = self.store.queue_bounds(topic, queue_id).is_none_or(|(min, end)| min == end);
+        let is_empty = self.readable_bounds(topic, queue_id).is_none_or(|(min, end)| min == end);
         self.catalog.edit(|progress| {
             // Another consumer of the group may have begun meanwhile. A later offset would skip its messages.
             let has_begun = progress.offsets().get(group, topic, queue_id).is_some();

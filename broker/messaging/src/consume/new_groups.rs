@@ -91,8 +91,8 @@ fn beginnings(broker: &Broker, group: &str, topic: &str) -> Vec<Beginning> {
     let queues = broker.catalog.settings().topics.config(topic).map_or(of_light_queue, |it| it.read_queue_nums);
     let since = wanted_since(broker, group, topic, queues);
     let of_queue = |queue_id| {
-        let first = first_offset(broker, topic, queue_id);
-        let wanted = broker.store.offset_by_time(topic, queue_id, since).max(first);
+        let first = broker.first_shown(topic, queue_id);
+        let wanted = broker.offset_not_after(topic, queue_id, since).max(first);
         Beginning { first, wanted, is_young: warm_beginning(&broker.store, topic, queue_id).is_some() }
     };
     (0..queues).map(of_queue).collect()
@@ -100,8 +100,15 @@ fn beginnings(broker: &Broker, group: &str, topic: &str) -> Vec<Beginning> {
 
 /// The offset of a queue's first message, also before it has one.
 pub(super) fn first_offset(broker: &Broker, topic: &str, queue_id: i32) -> i64 {
-    let bounds = broker.store.queue_bounds(topic, queue_id);
+    let bounds = broker.readable_bounds(topic, queue_id);
     bounds.map_or_else(|| broker.store.queue_begin(topic, queue_id), |(min, _)| min)
+}
+
+/// Lets a new group begin behind what `reserve.time` hides. With its first offset it would get all messages.
+pub(super) fn begin_behind_hidden(broker: &Broker, group: &str, topic: &str, queues: i32) {
+    if broker.catalog.settings().topics.config(topic).and_then(catalog::attributes::reserved_ms).is_some() {
+        (0..queues).for_each(|id| _ = broker.commit_first(group, topic, id, broker.first_shown(topic, id)));
+    }
 }
 
 /// From when on messages are new to a group: wall clock in ms.
@@ -133,7 +140,7 @@ fn created(broker: &Broker, group: &str) -> Option<i64> {
 /// For a consumer that chooses its beginning itself: the first message of a queue since its group was created. `None`
 /// for an old group.
 pub fn first_since_creation(broker: &Broker, queue: &GroupQueue) -> Option<i64> {
-    created(broker, &queue.group).map(|at| broker.store.offset_by_time(&queue.topic, queue.queue_id, at))
+    created(broker, &queue.group).map(|at| broker.offset_not_after(&queue.topic, queue.queue_id, at))
 }
 
 /// Lets a consumer's group have all messages of the topics that it subscribes to before they exist. It may be away when

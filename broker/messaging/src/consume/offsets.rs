@@ -10,12 +10,10 @@ use crate::operation::{Eventual, Outcome};
 use crate::quotas::LongWork;
 use crate::settings::on_demand::{group_settings, is_light_group};
 use crate::waiting::pop::table::GroupQueue;
-use catalog::Catalog;
 use proto::light_queue;
 use proto::topic::{group_of, is_brokers_group};
 use std::net::IpAddr;
 use std::sync::Arc;
-use store::Store;
 
 /// How an offset has come to the master. Only one that came with a pull ends a reset.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,7 +61,7 @@ async fn begin(
         }
         let (reader, asked) = (broker.clone(), request.clone());
         // This may read old messages from the disk.
-        let first = move || first_offset(&reader.catalog, &reader.store, &asked);
+        let first = move || first_offset(&reader, &asked);
         broker.quotas.computed(LongWork::Offsets, Some(from), first).await?
     };
     // Another consumer of the group may have committed meanwhile, or be half way through the queues.
@@ -72,21 +70,24 @@ async fn begin(
 }
 
 /// Where a group without an offset starts in this queue. `None` if the client decides.
-fn first_offset(catalog: &Catalog, store: &Store, request: &GroupQueue) -> Option<i64> {
+fn first_offset(broker: &Broker, request: &GroupQueue) -> Option<i64> {
     let (group, topic, queue_id) = (&request.group, &request.topic, request.queue_id);
-    warm_beginning(store, topic, queue_id).or_else(|| missed(catalog, store, group, topic, queue_id))
+    warm_beginning(&broker.store, topic, queue_id).or_else(|| missed(broker, group, topic, queue_id))
 }
 
 /// The offset of a queue's first message, if the group has read other queues of the topic, and nothing since that
 /// message came. The client would begin at the queue's end, and skip what has arrived while the group was away.
-fn missed(catalog: &Catalog, store: &Store, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+    let Broker { catalog, store, .. } = broker;
     let time = |queue_id, offset| store.store_time(topic, queue_id, offset);
     let mut others = catalog.offsets_of(group, topic);
     others.retain(|queue_id, offset| *offset > store.queue_begin(topic, *queue_id));
     // What has expired is older than all that is there.
     let last_read = others.iter().map(|(queue_id, offset)| time(*queue_id, offset - 1).unwrap_or(i64::MIN)).max()?;
-    let (min, _) = store.queue_bounds(topic, queue_id)?;
-    time(queue_id, min).is_some_and(|first| last_read < first).then_some(min)
+    let (min, _) = broker.readable_bounds(topic, queue_id)?;
+    // A pack tells no exact time without being read.
+    let is_packed = store.queue_bounds(topic, queue_id).is_none_or(|in_log| min < in_log.0);
+    (is_packed || time(queue_id, min).is_some_and(|first| last_read < first)).then_some(min)
 }
 
 pub fn update_offset(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> Outcome<()> {

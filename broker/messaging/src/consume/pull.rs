@@ -22,6 +22,7 @@ use crate::error::OperationError;
 use crate::filter::subscription::TAG;
 use crate::links::Commit;
 use crate::operation::{Caller, Eventual, Outcome};
+use crate::packs::read::Most;
 use crate::settings::on_demand::{group_to_create, is_light_group};
 use crate::waiting::pop::table::GroupQueue;
 use catalog::ReadFrom;
@@ -32,7 +33,7 @@ use proto::{BrokerId, MASTER_ID, Millis};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{Gap, GetResult, GetStatus, LogSlice};
+use store::{Gap, GetResult, GetStatus, MessageBytes};
 use tokio::time::Instant;
 
 /// A waiting pull reads the queue again this often, even if it is not woken, as in Java.
@@ -53,6 +54,8 @@ const MOST_VAIN_READS: usize = 64;
 pub const SMALL_READ: usize = 32 << 10;
 /// How long a pull beyond the end of its queue waits for the master's next lease. Heartbeats are more frequent.
 const LEASE_WAIT: Duration = Duration::from_secs(1);
+/// How long a pull that does not wait for messages waits for a block of a pack. Java's tools hang up after 3 s.
+const BLOCK_WAIT: Duration = Duration::from_millis(2_500);
 /// No queue has a message at this offset, so a group that an operator has moved is never there.
 const NOWHERE: i64 = -1;
 
@@ -102,7 +105,7 @@ pub struct Pulled {
     pub next_replica: BrokerId,
     pub bounds: Range<i64>,
     pub group_sys_flag: Option<i32>,
-    pub messages: Vec<LogSlice>,
+    pub messages: Vec<MessageBytes>,
 }
 
 pub enum PullCause {
@@ -127,6 +130,14 @@ enum ReadAttempt {
 }
 
 impl ReadAttempt {
+    /// Whether there are messages that this replica could not read.
+    fn is_unread(&self) -> bool {
+        matches!(
+            self,
+            ReadAttempt::Nothing { answer: Pulled { cause: PullCause::Read(GetStatus::OffsetFoundNull), .. }, .. }
+        )
+    }
+
     /// The answer to a pull that does not wait for messages.
     fn at_once(self) -> Result<Pulled, OperationError> {
         match self {
@@ -268,6 +279,9 @@ impl Pull {
         // Ask this before the read, because the queue may get the message in between.
         let undispatched = broker.undispatched();
         let attempt = self.try_read(broker, self.request.offset);
+        if attempt.is_unread() && !broker.pack_table().is_empty() {
+            return Eventual::later(self.read_after_block(broker.clone()));
+        }
         let Some(end) = undispatched.filter(|_| matches!(attempt, ReadAttempt::Nothing { .. })) else {
             return attempt.at_once().map(Eventual::Ready);
         };
@@ -276,6 +290,20 @@ impl Pull {
             broker.wait_dispatched(end, LONGEST_DISPATCH).await;
             self.try_read(&broker, self.request.offset).at_once()
         })
+    }
+
+    /// Tools take an answer without messages for the end of the queue, so this one is refused if its pack stays away.
+    async fn read_after_block(self, broker: Arc<Broker>) -> Result<Pulled, OperationError> {
+        let PullRequest { queue_id, offset, .. } = self.request;
+        let _or_late =
+            tokio::time::timeout(BLOCK_WAIT, broker.until_block_is_tried(&self.topic, queue_id, offset)).await;
+        let attempt = self.try_read(&broker, offset);
+        if attempt.is_unread() && broker.awaits_block(&self.topic, queue_id, offset) {
+            return Err(OperationError::Unavailable(
+                "these messages are in a pack that is not read yet; ask again".into(),
+            ));
+        }
+        attempt.at_once()
     }
 
     /// Waits until the queue has a wanted message or the time is up. Unwanted messages only move the offset on.
@@ -386,7 +414,7 @@ impl Pull {
             }
             ReadFrom::Moved(to) => to,
         };
-        let (min_offset, max_offset) = broker.store.queue_bounds(topic, *queue_id).unwrap_or((0, 0));
+        let (min_offset, max_offset) = broker.readable_bounds(topic, *queue_id).unwrap_or((0, 0));
         Some(Pulled {
             outcome: PullOutcome::Moved,
             cause: PullCause::Reset,
@@ -415,7 +443,8 @@ impl Pull {
         let others = OtherMembers::of(broker, self.caller.id(), &self.request.group, &self.topic, &self.filter);
         let found = others.read(&self.filter, offset, |filter| {
             let own = OwnRetries { filter, topic: &self.topic, group: &self.request.group };
-            broker.store.get_filtered(&self.topic, self.request.queue_id, offset, max_messages, max_bytes, &own)
+            let most = Most { messages: max_messages, bytes: max_bytes };
+            broker.read(&self.request.group, (&self.topic, self.request.queue_id, offset), most, &own)
         });
         let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
         let found_bytes = found.messages.iter().map(|it| it.len()).sum();

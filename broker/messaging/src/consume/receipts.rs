@@ -132,8 +132,14 @@ impl Mastership {
                 return Eventual::confirmed(&pops.tables, ()).wait().await;
             }
             let entries = broker.store.entries(&queue.topic, queue.queue_id, message.offset, 1)?;
-            let offset =
-                entries.first().ok_or_else(|| OperationError::MessageMissing("the message has expired".into()))?.offset;
+            let offset = match entries.first() {
+                Some(entry) => Some(entry.offset),
+                None => {
+                    let packed = broker.load_packed_message(&queue.topic, queue.queue_id, message.offset).await?;
+                    packed.and_then(|it| super::page_cache::physical_offset(&it))
+                }
+            };
+            let offset = offset.ok_or_else(|| OperationError::MessageMissing("the message has expired".into()))?;
             send_back::dead_letter(&broker, message.group.clone(), offset).await?;
             ack_one(&broker, &pops, &message)?;
             Eventual::confirmed(&pops.tables, ()).wait().await
@@ -172,7 +178,7 @@ impl Mastership {
 fn ack_one(broker: &Broker, pops: &Pops, message: &PoppedMessage) -> Result<(), OperationError> {
     let handle = handle(broker, &message.handle)?;
     let queue = popped_from(broker, message)?;
-    let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+    let (min, max) = broker.readable_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
     if !(min..=max).contains(&message.offset) {
         return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }
@@ -223,7 +229,7 @@ fn ack_some(broker: &Broker, pops: &Pops, acks: &[BatchAck]) {
             invisible_ms: ack.invisible_time,
             revive_queue_id: ack.revive_queue_id,
         };
-        let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+        let (min, max) = broker.readable_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
         let offsets: Vec<i64> = offsets.into_iter().filter(|it| (min..=max).contains(it)).collect();
         // All were stored before they were popped together, so one look at the log tells who has issued the handle.
         let Some(last) = offsets.last().map(|it| receipt(&broker.store, pops, &queue, *it, &handle)) else { continue };
@@ -262,7 +268,7 @@ fn change(
 ) -> Result<(ReceiptOutcome, ReceiptHandle), OperationError> {
     let handle = handle(broker, &message.handle)?;
     let queue = popped_from(broker, message)?;
-    let (min, max) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+    let (min, max) = broker.readable_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
     if !(min..max).contains(&message.offset) {
         return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }

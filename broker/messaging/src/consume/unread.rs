@@ -1,4 +1,5 @@
-//! Finds where the unread messages of each group begin in the log, which is kept from there on.
+//! Finds where the unread messages of each group begin in the log, which is kept from there on. So it is for
+//! a topic with a long `reserve.time`. A message that a pack has keeps nothing.
 //!
 //! A group counts for the topics in which it has an offset, and for their retry topics. These keep nothing:
 //! - the groups of tools, and broadcasting groups, whose offsets only their consumers know;
@@ -7,15 +8,17 @@
 //!   abandoned under a broker without this rule does not fill the disk.
 
 use crate::broker::Broker;
+use crate::packs::is_packable;
 use crate::settings::existing_group;
 use crate::waiting::pop::retry_topics;
 use catalog::{Settings, attributes};
-use proto::body::LaggingGroup;
+use node::clock::wall_ms;
+use proto::body::{LaggingGroup, TopicConfig};
 use proto::message::Record;
 use proto::topic::{group_of, is_system_group, retry_topic, split_key};
 use proto::{Offset, light_queue};
 use std::collections::BTreeMap;
-use store::{GapCause, Store};
+use store::{GapCause, Store, StoreError};
 
 /// A group is named once it is behind by this part of `fileReservedTime`. By default that is two days before it keeps
 /// the first file.
@@ -24,37 +27,84 @@ const MOST_NAMED: usize = 10;
 /// Entries in one read, if a queue goes on with blank slots.
 const BLANK_BATCH: i64 = 4_096;
 
-/// A group's oldest unread message in a topic.
-struct Oldest {
-    position: Offset,
+/// What a group has not read of a topic.
+struct Unread {
     group: String,
     topic: String,
+    /// The first unread offset, by queue id.
+    offsets: BTreeMap<i32, i64>,
+    /// Of the oldest unread message that only the log has, or [`Offset::MAX`].
+    position: Offset,
 }
 
-/// The oldest first.
-pub struct UnreadMessages(Vec<Oldest>);
+/// The messages that have to stay.
+pub struct UnreadMessages {
+    /// The oldest first.
+    groups: Vec<Unread>,
+    /// By topic: the oldest message that `reserve.time` keeps, and that only the log has.
+    reserved: BTreeMap<String, Offset>,
+}
 
 impl UnreadMessages {
     /// Reads an entry of each queue in which a group is behind.
     pub fn find(broker: &Broker) -> UnreadMessages {
-        let settings = broker.catalog.settings().clone();
-        let oldest = |((topic, group), committed): ((String, String), BTreeMap<i32, i64>)| {
-            let in_queue = |id| first_unread(&broker.store, &topic, id, committed.get(&id).copied());
+        UnreadMessages::with_packs_below(broker, Offset::MAX)
+    }
+
+    /// Relies only on the packs of the files below `below`.
+    pub fn with_packs_below(broker: &Broker, below: Offset) -> UnreadMessages {
+        let (store, settings, safe) = (&broker.store, broker.catalog.settings().clone(), broker.packs.safe.load_full());
+        let only_in_log = |topic: &str, queue_id, offset: i64| {
+            let (min, _) = store.queue_bounds(topic, queue_id)?;
+            position_from(store, topic, queue_id, safe.first_unpacked(topic, queue_id, offset.max(min), below))
+        };
+        let unread = |((topic, group), committed): ((String, String), BTreeMap<i32, i64>)| {
+            let in_queue = |id| Some((id, first_unread(broker, &topic, id, committed.get(&id).copied())?));
             // No group can begin in a queue that a lower `readQueueNums` hides.
             let readable = settings.topics.config(&topic).map_or(i32::MAX, |it| it.read_queue_nums);
-            let queues = broker.store.queues_with_messages(&topic).into_iter();
+            let queues = broker.readable_queues(&topic).into_iter();
             let queues = queues.filter(|id| *id < readable || committed.contains_key(id));
-            let position = queues.filter_map(in_queue).min()?;
-            (!is_free_to_expire(broker, &settings, &topic, position)).then_some(Oldest { position, group, topic })
+            let offsets: BTreeMap<i32, i64> = queues.filter_map(in_queue).collect();
+            let positions = offsets.iter().filter_map(|(id, offset)| only_in_log(&topic, *id, *offset));
+            let position = positions.min().unwrap_or(Offset::MAX);
+            let stays = !offsets.is_empty() && !is_free_to_expire(broker, &settings, &topic, position);
+            stays.then_some(Unread { group, topic, offsets, position })
         };
-        let mut all: Vec<Oldest> = readers(broker, &settings).into_iter().filter_map(oldest).collect();
-        all.sort_by_key(|it| it.position);
-        UnreadMessages(all)
+        let mut groups: Vec<Unread> = readers(broker, &settings).into_iter().filter_map(unread).collect();
+        groups.sort_by_key(|it| it.position);
+        let reserved = |config: &TopicConfig| {
+            let (topic, ms) =
+                (&config.topic_name, attributes::reserved_ms(config).filter(|it| *it > store.reserved_ms())?);
+            let in_queue = |id| only_in_log(topic, id, store.offset_by_time(topic, id, wall_ms().saturating_sub(ms)));
+            Some((topic.clone(), store.queues_with_messages(topic).into_iter().filter_map(in_queue).min()?))
+        };
+        UnreadMessages { groups, reserved: settings.topics.iter().filter_map(reserved).collect() }
     }
 
     /// From where on the log has to stay.
     pub fn first_position(&self) -> Offset {
-        self.0.first().map_or(Offset::MAX, |it| it.position)
+        self.groups
+            .first()
+            .map(|it| &it.position)
+            .into_iter()
+            .chain(self.reserved.values())
+            .copied()
+            .min()
+            .unwrap_or(Offset::MAX)
+    }
+
+    /// The same for each topic.
+    pub fn positions(self) -> BTreeMap<String, Offset> {
+        let mut positions = self.reserved;
+        for Unread { topic, position, .. } in self.groups {
+            positions.entry(topic).and_modify(|it| *it = position.min(*it)).or_insert(position);
+        }
+        positions
+    }
+
+    /// Each topic and group, with the first unread offset of each queue in which it is behind.
+    pub(crate) fn offsets(&self) -> impl Iterator<Item = (&str, &str, &BTreeMap<i32, i64>)> {
+        self.groups.iter().map(|it| (&*it.topic, &*it.group, &it.offsets))
     }
 
     /// The groups that keep files, or soon will. `now_ms` is in ms since 1970.
@@ -62,13 +112,16 @@ impl UnreadMessages {
         let (store, end) = (&broker.store, broker.store.max_offset());
         // No group keeps the newest file, which never expires.
         let newest_file = end - end % store.log_file_size() as Offset;
-        let named_from_ms = store.reserved_ms() / NAMED_FROM_PART;
-        let lagging = |Oldest { position, group, topic }: &Oldest| {
+        let uses_packs = broker.uses_packs();
+        let lagging = |Unread { position, group, topic, .. }: &Unread| {
+            // It keeps an expired file only until the pack is written.
+            let is_packed = uses_packs && is_packable(topic);
+            let named_from_ms = store.reserved_ms() / NAMED_FROM_PART + if is_packed { store.reserved_ms() } else { 0 };
             let stored = store.record_at(*position).ok().flatten().and_then(|it| proto::message::store_timestamp(&it));
             let age_ms = Some(now_ms - stored?).filter(|age_ms| *age_ms >= named_from_ms)?;
             Some(LaggingGroup { group: group.clone(), topic: topic.clone(), bytes: end - position, age_ms })
         };
-        self.0.iter().take(MOST_NAMED).filter(|it| it.position < newest_file).filter_map(lagging).collect()
+        self.groups.iter().take(MOST_NAMED).filter(|it| it.position < newest_file).filter_map(lagging).collect()
     }
 }
 
@@ -106,22 +159,32 @@ fn readers(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), B
     readers
 }
 
-/// Where the log has a group's next message of a queue. Without an offset that is the queue's first one.
-fn first_unread(store: &Store, topic: &str, queue_id: i32, committed: Option<i64>) -> Option<Offset> {
-    let (min, _) = store.queue_bounds(topic, queue_id)?;
+/// The offset of a group's next message of a queue. Without a committed offset that is the queue's first one.
+fn first_unread(broker: &Broker, topic: &str, queue_id: i32, committed: Option<i64>) -> Option<i64> {
+    let (min, end) = broker.readable_bounds(topic, queue_id)?;
     let next = committed.unwrap_or(0);
-    let is_left_behind = store.gaps_before(topic, queue_id, next, min).iter().any(|it| it.cause == GapCause::Expired);
-    if is_left_behind { None } else { position_from(store, topic, queue_id, next.max(min)) }
+    let gaps = broker.store.gaps_before(topic, queue_id, next, min);
+    let is_left_behind = gaps.iter().any(|it| it.cause == GapCause::Expired);
+    Some(next.max(min)).filter(|next| !is_left_behind && *next < end)
 }
 
 /// Where the log has a queue's first message from `offset` on. 0 if the queue cannot be read, so that all is kept.
-pub(crate) fn position_from(store: &Store, topic: &str, queue_id: i32, mut offset: i64) -> Option<Offset> {
+pub(crate) fn position_from(store: &Store, topic: &str, queue_id: i32, offset: i64) -> Option<Offset> {
+    try_position_from(store, topic, queue_id, offset).unwrap_or(Some(0))
+}
+
+pub(crate) fn try_position_from(
+    store: &Store,
+    topic: &str,
+    queue_id: i32,
+    mut offset: i64,
+) -> Result<Option<Offset>, StoreError> {
     let mut count = 1;
     loop {
-        let Ok(entries) = store.entries(topic, queue_id, offset, count) else { return Some(0) };
+        let entries = store.entries(topic, queue_id, offset, count)?;
         match entries.iter().find(|it| !it.is_pre_blank()) {
             None if !entries.is_empty() => (offset, count) = (offset + entries.len() as i64, BLANK_BATCH),
-            entry => return entry.map(|it| it.offset),
+            entry => return Ok(entry.map(|it| it.offset)),
         }
     }
 }

@@ -33,6 +33,9 @@ pub struct Metrics {
     timer_lateness: Histogram,
     dead_letters: Counters,
     skips: Counters,
+    limited: Counters,
+    pub pack_read_bytes: Counter,
+    pub pack_written_bytes: Counter,
     commits: Counters,
     rollbacks: Counters,
     commit_latency: Latencies,
@@ -67,6 +70,9 @@ impl Metrics {
             timer_lateness: millis(),
             dead_letters: Counters::default(),
             skips: Counters::default(),
+            limited: Counters::default(),
+            pack_read_bytes: Counter::default(),
+            pack_written_bytes: Counter::default(),
             commits: Counters::default(),
             rollbacks: Counters::default(),
             commit_latency: Latencies::new_with_constructor(ages),
@@ -90,6 +96,9 @@ impl Metrics {
         registry.register("baton_skipped_messages", help, it.skips.clone());
         // Prometheus' `increase` does not see the first event of a counter that begins with it.
         SkipReason::ALL.into_iter().for_each(|reason| drop(it.skipped(reason)));
+        registry.register("baton_limited_sends", "Sends that a limit has refused", it.limited.clone());
+        registry.register("baton_pack_read_bytes", "Bytes read from packs, unpacked", it.pack_read_bytes.clone());
+        registry.register("baton_pack_written_bytes", "Bytes of new packs, as stored", it.pack_written_bytes.clone());
         registry.register("rocketmq_commit_messages", "Transactions committed", it.commits.clone());
         registry.register("rocketmq_rollback_messages", "Transactions rolled back", it.rollbacks.clone());
         let help = "Seconds from the birth of a transactional message to its commit";
@@ -148,6 +157,11 @@ impl Metrics {
 
     pub fn skipped(&self, reason: SkipReason) -> Counter {
         self.skips.get_or_create_owned(&vec![("reason", reason.name().to_owned())])
+    }
+
+    /// `kind` says whether `name` is that of a topic or of a user.
+    pub(crate) fn limited(&self, kind: &'static str, name: &str, limit: &str) {
+        self.limited.get_or_create(&vec![(kind, name.to_owned()), ("limit", limit.to_owned())]).inc();
     }
 
     pub fn dead_letter(&self, topic: &str, group: &str) {

@@ -9,6 +9,7 @@ use crate::broker::Broker;
 use crate::error::{OperationError, group_missing};
 use crate::waiting::delay;
 use crate::waiting::hand_over::LONGEST_HELD;
+use bytes::Bytes;
 use catalog::{Catalog, Change, topics};
 use ha::Ack;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
@@ -16,7 +17,7 @@ use proto::message::{Message, Record, RecordCheck, check, offset_message_id};
 use proto::topic::{dlq_topic, perm, retry_topic};
 use proto::{Offset, properties};
 use std::net::SocketAddr;
-use store::Store;
+use store::MessageBytes;
 
 /// Delay level of the first redelivery. Each later one waits one level longer.
 const FIRST_LEVEL: i32 = 3;
@@ -59,7 +60,12 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     let sys_flag = if request.is_unit { UNIT_SUBSCRIPTION } else { 0 };
     let retry = derived(retry_topic(&group.group_name), retry_queues, sys_flag);
     ensure(broker, retry.clone()).await?;
-    let attempts = attempts(broker, request.offset)?;
+    let packed = packed(broker, request).await?;
+    let stored = || match &packed {
+        Some(record) => Ok(Some(MessageBytes::InMemory(record.clone()))),
+        None => Ok(broker.store.message_at(request.offset)?.map(MessageBytes::InLog)),
+    };
+    let attempts = attempts(broker.copying(request.offset, stored)?, request.offset)?;
     let delay = delay_level(attempts, &group, request);
     let topic = if delay.is_some() { retry } else { derived(dlq_topic(&group.group_name), 1, 0) };
     if delay.is_none() {
@@ -67,7 +73,7 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     }
     until_released(broker).await?;
     // Copy the message only now, so that no copies wait in memory.
-    let mut message = copy(&broker.store, broker.store_host, request.offset, delay)?;
+    let mut message = copy(stored()?, broker.store_host, request.offset, delay)?;
     // Another group's retry topic may have the same name. And if an operator sends a dead letter again, it has to go
     // where the group pops.
     let names_group = delay.is_some() || broker.in_flight_in(&group.group_name, &message.topic, message.queue_id) > 0;
@@ -107,14 +113,27 @@ pub(crate) async fn ensure(broker: &Broker, topic: TopicConfig) -> Result<(), Op
     broker.change(vec![Change::CreateTopic(topic)]).await.map(drop).map_err(OperationError::from)
 }
 
+/// The failed message, if it has left the log for a pack. The request names only its place in the log.
+async fn packed(broker: &Broker, request: &FailedMessage) -> Result<Option<Bytes>, OperationError> {
+    if request.offset >= broker.store.min_offset() {
+        return Ok(None);
+    }
+    let topics: Vec<String> = broker.catalog.topics_of(&request.group).into_iter().collect();
+    broker.packed_message_at(request.offset, &topics).await
+}
+
 /// How often the message at `offset` was delivered again. If this is refused, the consumer sends the message itself.
-fn attempts(broker: &Broker, offset: Offset) -> Result<i32, OperationError> {
-    let record = broker.record_to_copy(offset)?.ok_or_else(|| missing(offset))?;
+fn attempts(record: Option<MessageBytes>, offset: Offset) -> Result<i32, OperationError> {
+    let record = record.ok_or_else(|| missing(offset))?;
     Record::decode(&record).map(|it| it.reconsume_times).map_err(|_| missing(offset))
 }
 
-fn copy(store: &Store, store_host: SocketAddr, offset: Offset, delay: Option<i32>) -> Result<Message, OperationError> {
-    let record = store.message_at(offset)?;
+fn copy(
+    record: Option<MessageBytes>,
+    store_host: SocketAddr,
+    offset: Offset,
+    delay: Option<i32>,
+) -> Result<Message, OperationError> {
     // A damaged body would get a new, valid checksum. The consumer sends its own copy instead.
     let intact = record.as_deref().filter(|it| matches!(check(it), RecordCheck::Valid { .. }));
     let record = intact.and_then(|it| Record::decode(it).ok()).ok_or_else(|| missing(offset))?;

@@ -122,6 +122,7 @@ async fn finish(broker: &Arc<Broker>, topics: Vec<String>) -> Result<(), Deletio
         let (store, name) = (broker.store.clone(), topic.clone());
         // The store may be busy for seconds. Another master may have created the topic again by then.
         task::blocking(move || store.delete_topic_at(epoch, &name, below)).await??;
+        crate::packs::listing::hide(broker, &topic, below.unwrap_or(Offset::MAX)).await?;
         forget_deleted(broker, &topic);
         ended.push(Change::EndDeletion(topic, removed_in, at_removal));
     }
@@ -136,6 +137,7 @@ pub fn forget_deleted(broker: &Broker, topic: &str) {
         pops.with_table(|it| it.topic_was_deleted(topic));
     }
     broker.statistics.forget(topic);
+    broker.quotas.topic_rates.lock().forget(topic);
     broker.metrics.forget(topic, broker.catalog.settings().groups.names());
 }
 

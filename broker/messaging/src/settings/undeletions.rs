@@ -52,14 +52,16 @@ fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTop
     let settings = catalog.settings();
     let config = settings.topics.config(topic)?.clone();
     let unread = unread(broker, topic);
-    let positions = unread.iter().filter_map(|it| position_from(store, topic, it.queue_id, it.offsets.start));
+    let in_log = |queue_id| store.queue_bounds(topic, queue_id).map_or(0, |it| it.0);
+    let positions = unread.iter().map(|it| (it.queue_id, it.offsets.start.max(in_log(it.queue_id))));
+    let positions = positions.filter_map(|(queue_id, offset)| position_from(store, topic, queue_id, offset));
     let end = |queue_id| Some((queue_id, store.queue_bounds(topic, queue_id)?.1));
     let modes = settings.modes.message_request_mode_map.get(topic);
     let deleted = DeletedTopic {
         config,
         modes: modes.into_iter().flat_map(|it| it.values().cloned()).collect(),
         offsets: catalog.groups_of(topic).into_iter().map(|it| (it.clone(), catalog.offsets_of(&it, topic))).collect(),
-        ends: store.queues_with_messages(topic).into_iter().filter_map(end).collect(),
+        ends: broker.readable_queues(topic).into_iter().filter_map(end).collect(),
         retry_topics: Vec::new(),
         from: store.deleted_below(topic),
         first_unread: positions.fold(store.dispatched_offset(), Offset::min),
@@ -135,11 +137,12 @@ pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionErro
 async fn restore_offsets(broker: &Broker, deleted: &DeletedTopic) -> Result<(), ChangeError> {
     let mastership = broker.own_mastership().ok_or(NotReplicated::Deposed)?;
     let topic = deleted.config.topic_name.as_str();
+    crate::packs::listing::show(&mastership, topic, deleted.from)?;
     for (group, offsets) in &deleted.offsets {
         let present = broker.catalog.offsets_of(group, topic);
         // In a queue without an offset it had read nothing.
         let unbegun = deleted.ends.keys().filter(|it| !offsets.contains_key(it) && present.contains_key(it));
-        let unbegun = unbegun.filter_map(|it| Some((*it, broker.store.queue_bounds(topic, *it)?.0)));
+        let unbegun = unbegun.filter_map(|it| Some((*it, broker.readable_bounds(topic, *it)?.0)));
         for (queue_id, offset) in offsets.iter().map(|(id, offset)| (*id, *offset)).chain(unbegun) {
             if !present.contains_key(&queue_id) || deleted.ends.get(&queue_id).is_some_and(|end| offset < *end) {
                 broker

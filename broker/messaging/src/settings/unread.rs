@@ -22,12 +22,12 @@ pub(super) fn unread(broker: &Broker, topic: &str) -> Vec<Unread> {
     let mut groups = broker.catalog.groups_of(topic);
     groups.retain(|it| is_reader(broker, &settings, it));
     let of_queue = |queue_id| {
-        let (min, end) = broker.store.queue_bounds(topic, queue_id)?;
+        let (min, end) = broker.readable_bounds(topic, queue_id)?;
         let offsets = groups.iter().map(|it| (broker.catalog.offset(it, topic, queue_id).unwrap_or(min), Some(it)));
         let (first, group) = offsets.min().unwrap_or((min, None));
         (first < end).then(|| Unread { queue_id, offsets: first.max(min)..end, group: group.cloned() })
     };
-    broker.store.queues_with_messages(topic).into_iter().filter_map(of_queue).collect()
+    broker.readable_queues(topic).into_iter().filter_map(of_queue).collect()
 }
 
 /// Refuses settings under which consumers would not get messages that producers have sent, or can send. A topic may

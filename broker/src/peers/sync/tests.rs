@@ -190,9 +190,10 @@ async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
 
 /// Polls once, and waits until the answer is dealt with.
 async fn poll(session: &mut Session<'_>) -> Result<(), SyncError> {
-    session.advance().await?;
+    let shelves = Shelves::new(&session.broker.config);
+    session.advance(&shelves).await?;
     while let Next::AwaitLog { .. } = session.next {
-        session.advance().await?;
+        session.advance(&shelves).await?;
     }
     Ok(())
 }

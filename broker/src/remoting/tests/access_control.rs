@@ -39,6 +39,23 @@ pub(crate) fn policies(subject: &str, resource: &str) -> Frame {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_user_beyond_its_limit_gets_flow_control_and_no_other_user_does() {
+    let broker = Fixture::start_with(with_users).await;
+    let (root, u) = (client("root", "root-secret"), client("u", "pw"));
+    let limited = user(request::AUTH_CREATE_USER, "u", r#"{"password":"pw","userType":"Super","batonLimitBytes":1}"#);
+    assert_eq!(ask(&root, &broker, limited).await.0, response::SUCCESS);
+    let large = || send("T", 0, &"x".repeat(1_000), "");
+    assert_eq!(ask(&u, &broker, large()).await.0, response::SUCCESS);
+    let why = "messages flow control: user u may send 1 bytes a second; send again later";
+    assert_eq!(ask(&u, &broker, large()).await, (response::FLOW_CONTROL, why.to_owned()));
+    assert_eq!(ask(&root, &broker, large()).await.0, response::SUCCESS);
+    let unlimited = user(request::AUTH_UPDATE_USER, "u", r#"{"batonLimitBytes":0}"#);
+    assert_eq!(ask(&root, &broker, unlimited).await.0, response::SUCCESS);
+    assert_eq!(ask(&u, &broker, large()).await.0, response::SUCCESS);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_do_what_their_policies_allow_and_strangers_nothing() {
     let broker = Fixture::start_with(with_users).await;
     let stranger = Client::new(ClientOptions::default());

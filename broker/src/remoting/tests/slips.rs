@@ -30,11 +30,11 @@ async fn no_change_of_a_topic_hides_a_queue_that_has_or_gets_unread_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_attribute_without_effect_is_refused_unless_it_is_stored_or_exported() {
+async fn an_attribute_without_effect_is_refused() {
     let broker = Fixture::start().await;
     let mut said = Vec::new();
     for attributes in
-        ["+deduplicateSend=true", "+message.typ=FIFO", "+retention.ms=1", "+reserve.time=72", "+expireUnread=1"]
+        ["+deduplicateSend=true", "+message.typ=FIFO", "+retention.ms=1", "+reserve.time=3d", "+expireUnread=1"]
     {
         said.push(update(&broker, 1, 1, attributes).await);
     }
@@ -45,14 +45,10 @@ async fn an_attribute_without_effect_is_refused_unless_it_is_stored_or_exported(
     expect![[r#"
         topics have no attribute `deduplicateSend`; did you mean `deduplicateSends`?
         topics have no attribute `message.typ`; did you mean `message.type`?
-        topics have no attribute `retention.ms`; they have message.type, deduplicateSends, expireUnread, lite.topic.expiration, queue.type, cleanup.policy, reserve.time
-        reserve.time=72: want -1, because this broker has no topics in which messages expire at another age than `fileReservedTime`
+        topics have no attribute `retention.ms`; they have message.type, deduplicateSends, expireUnread, lite.topic.expiration, queue.type, cleanup.policy, reserve.time, limit.messages, limit.bytes, limit.storage
+        reserve.time=3d: want a number of hours, at least -1
         expireUnread=1: want true or false
         groups have no attribute `priority.facter`; did you mean `priority.factor`?"#]].assert_eq(&said.join("\n"));
-
-    let exported = r#"{"topicConfigList":[{"topicName":"T","attributes":{"reserve.time":"72"}}]}"#;
-    broker.succeed(Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(exported)).await;
-    assert_eq!(update(&broker, 16, 16, "+message.type=FIFO").await, "done");
     broker.stop().await;
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use proto::topic::DEAD_LETTER_GROUP;
 
 /// Every file but the newest has expired.
-fn expiring(config: &mut Config) {
+pub(super) fn expiring(config: &mut Config) {
     (config.file_reserved_time, config.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
 }
 
@@ -27,7 +27,7 @@ async fn commit(broker: &Fixture, topic: &str, commit_offset: i64) {
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
 }
 
-async fn change_topic(broker: &Fixture, topic: &str, attributes: &[(&str, &str)]) {
+pub(super) async fn change_topic(broker: &Fixture, topic: &str, attributes: &[(&str, &str)]) {
     let attributes = attributes.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let config = TopicConfig { attributes, ..catalog::topics::derived(topic.to_owned(), 4) };
     broker.broker().change(vec![catalog::Change::PutTopic(config)]).await.expect("changed");

@@ -168,7 +168,7 @@ pub(crate) fn key_hash(topic: &str, key: &str) -> i32 {
 
 /// The keys by which a message is found: its unique key, and each word of KEYS. A transaction that was rolled back has
 /// none.
-pub(crate) fn keys<'a>(record: &Record<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
+pub fn keys<'a>(record: &Record<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
     let is_found = record.sys_flag & sys_flag::TRANSACTION_MASK != sys_flag::TRANSACTION_ROLLBACK;
     let properties = if is_found { record.properties } else { "" };
     let words = properties::get(properties, properties::KEYS).unwrap_or_default();

@@ -5,7 +5,7 @@ use crate::log::filler;
 use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::ConsumeQueue;
 use crate::queues::dispatch::tags_code;
-use crate::{Gap, GapCause, GetResult, GetStatus, LogSlice, MessageFilter, Store, StoreError};
+use crate::{Gap, GapCause, GetResult, GetStatus, LogSlice, MessageBytes, MessageFilter, Store, StoreError};
 use proto::message::{MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
 use proto::{Offset, light_queue};
@@ -26,7 +26,7 @@ const MOST_EXAMINED_BYTES: usize = 4 << 20;
 const MOST_SEARCHED_BYTES: Offset = 16 << 20;
 
 /// Chooses messages by their tags code alone.
-struct ByTags<'a>(&'a dyn Fn(i64) -> bool);
+pub struct ByTags<'a>(pub &'a dyn Fn(i64) -> bool);
 
 impl MessageFilter for ByTags<'_> {
     fn wants_tags(&self, tags_code: i64) -> bool {
@@ -140,7 +140,7 @@ impl Store {
                     Some(record) => {
                         result.last_store_timestamp = store_timestamp(&record).unwrap_or(0);
                         result.status = GetStatus::Found;
-                        result.messages.push(record);
+                        result.messages.push(MessageBytes::InLog(record));
                         result.offsets.push(index);
                         bytes += size;
                     }

@@ -6,8 +6,11 @@ use client::{Admin, AdminError, AdminOptions};
 use futures_util::future::join_all;
 use node::clock::wall_ms;
 use node::tls::EXPIRY_KEY;
-use proto::body::{ClusterInfo, DeclarationSummary, ProxyList, ProxyReport, ReplicasInfo, SubscriptionGroupConfig};
+use proto::body::{
+    ClusterInfo, DeclarationSummary, ProxyList, ProxyReport, ReplicasInfo, Storage, SubscriptionGroupConfig,
+};
 use proto::code::request;
+use proto::header::TopicStorageRequest;
 use proto::remoting::Frame;
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +54,7 @@ pub(super) struct Report {
     pub values: Values,
     /// This host's clock at the question and at the answer.
     pub asked: RangeInclusive<i64>,
+    pub storage: Storage,
 }
 
 /// The consumer groups of one broker set.
@@ -175,7 +179,11 @@ async fn sets(admin: &Admin, nameservers: &[Nameserver]) -> BTreeMap<String, Vec
 async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
     let (mut values, began) = (Values::parse(&admin.broker_config(broker).await?), wall_ms());
     values.0.extend(admin.broker_runtime_info(broker).await?);
-    Ok(Report { values, asked: began..=wall_ms() })
+    let asked = began..=wall_ms();
+    // RocketMQ's brokers have no packs.
+    let watched =
+        Frame::request(request::BATON_TOPIC_STORAGE).with_header(&TopicStorageRequest { only_watched: Some(true) });
+    Ok(Report { values, asked, storage: admin.body(broker, watched).await.unwrap_or_default() })
 }
 
 async fn consumers(admin: &Admin, master: &str, cluster: &str) -> Answer<Consumers> {

@@ -19,7 +19,7 @@ const FEWEST_MAPS: u64 = 65_530;
 const MORE_FILES: &str = "raise the hard limit: LimitNOFILE in a unit, --ulimit nofile in Docker, else limits.conf";
 
 /// Clients would notice a failover if replicas differed in these.
-const EQUAL_IN_A_SET: [&str; 22] = [
+const EQUAL_IN_A_SET: [&str; 23] = [
     "aclEnable",
     "authenticationEnabled",
     "authorizationEnabled",
@@ -37,6 +37,7 @@ const EQUAL_IN_A_SET: [&str; 22] = [
     "maxMessageSize",
     "messageDelayLevel",
     "messageIndexEnable",
+    "packEnable",
     "recallMessageEnable",
     "rejectTransactionMessage",
     "timerMaxDelaySec",
@@ -69,6 +70,7 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
         found.set(name, replicas);
         found.archive(name, replicas);
         found.unread(name, replicas);
+        found.packs(name, replicas);
         replicas.iter().for_each(|it| found.replica(name, it));
     }
     found.consumers(facts);
@@ -163,6 +165,34 @@ impl Findings {
             };
             let problem = format!("group {group} was moved past {messages} unread messages of {topic}, {why}");
             self.add("skipped-messages", set, problem, cure);
+        }
+    }
+
+    fn packs(&mut self, set: &str, replicas: &[Replica]) {
+        for replica in replicas {
+            let Some(Ok(Report { storage, .. })) = &replica.report else { continue };
+            for problem in &storage.problems {
+                let subject = format!("{set} {}", replica.address);
+                self.add("pack-problem", &subject, problem, "see `When something fails` in RETENTION.md");
+            }
+            for topic in storage.topics.iter().filter(|_| replica.is_master) {
+                let [log, packs] = [topic.log_bytes, topic.pack_bytes()].map(|bytes| bytes >> 20);
+                let (name, reason) = (&topic.topic, topic.kept_for());
+                let takes = format!("topic {name} takes {log} MiB in the log and {packs} MiB in packs, for {reason}");
+                if topic.fills_disk {
+                    self.add(
+                        "topic-refused",
+                        set,
+                        format!("{takes}; it fills the disk, and gets no sends"),
+                        topic.cure(),
+                    );
+                } else if topic.limit_bytes.is_some_and(|limit| topic.bytes() >= limit) {
+                    let cure = format!("raise its limit.storage, or {}", topic.cure());
+                    self.add("topic-refused", set, format!("{takes}; it is at its limit, and gets no sends"), cure);
+                } else if !topic.groups.is_empty() && topic.reserve_hours.is_none() {
+                    self.add("packs-held", set, takes, topic.cure());
+                }
+            }
         }
     }
 
@@ -314,7 +344,7 @@ impl Findings {
         }
     }
 
-    fn machine(&mut self, subject: &str, Report { values, asked }: &Report) {
+    fn machine(&mut self, subject: &str, Report { values, asked, .. }: &Report) {
         let skew = |clock: f64| (clock - *asked.end() as f64).max(*asked.start() as f64 - clock);
         if let Some(ms) = values.number("batonClock").map(skew).filter(|it| *it > CLOCK_SKEW_MS) {
             let problem = format!("its clock is {:.0} s from this host's, so timers come early or late", ms / 1000.0);
@@ -370,7 +400,7 @@ mod tests {
                 let values =
                     Values::parse(&format!("brokerName=a\nbindAddress=::1\nbatonBuild={build}\nbatonClock=2500"));
                 // A slow answer is no wrong clock.
-                let report = Some(Ok(Report { values, asked: 0..=5_000 }));
+                let report = Some(Ok(Report { values, asked: 0..=5_000, storage: Default::default() }));
                 Replica { address: "h:1".into(), is_master: true, report }
             };
             Facts { sets: [("a".into(), vec![replica("1"), replica(build)])].into(), map_limit, ..Facts::default() }

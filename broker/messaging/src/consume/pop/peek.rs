@@ -11,7 +11,7 @@ use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::table::GroupQueue;
 use std::ops::Range;
 use std::sync::Arc;
-use store::LogSlice;
+use store::{ByTags, MessageBytes};
 use tokio::time::Instant;
 
 pub fn notification(broker: &Arc<Broker>, connection: ConnectionId, request: PopRequest) -> Outcome<PollResult> {
@@ -85,7 +85,7 @@ async fn has_messages(broker: &Broker, from: &PoppedTopic, queue_id: i32, order:
 }
 
 /// Returns the next messages, and how many are unread in all.
-pub fn peek(broker: &Broker, request: &PopRequest) -> Result<(Vec<LogSlice>, i64), OperationError> {
+pub fn peek(broker: &Broker, request: &PopRequest) -> Result<(Vec<MessageBytes>, i64), OperationError> {
     let from = check(broker, &request.topic, &request.group, request.queue_id)?;
     let most = request.max_messages.max(1) as usize;
     let max_bytes = broker.largest_read();
@@ -96,7 +96,8 @@ pub fn peek(broker: &Broker, request: &PopRequest) -> Result<(Vec<LogSlice>, i64
         if unread > 0 && messages.len() < most && bytes < max_bytes {
             let (_, end) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
             let (room, from) = (most - messages.len(), end - unread);
-            let found = broker.store.get(&queue.topic, queue.queue_id, from, room, max_bytes - bytes, &|_| true);
+            let most = crate::packs::read::Most { messages: room, bytes: max_bytes - bytes };
+            let found = broker.read(&queue.group, (&queue.topic, queue.queue_id, from), most, &ByTags(&|_| true));
             bytes += found.messages.iter().map(|it| it.len()).sum::<usize>();
             messages.extend(found.messages);
         }

@@ -10,6 +10,7 @@ use crate::consume::pop_check::PoppedTopic;
 use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
 use crate::counters::statistics::QueueRead;
+use crate::packs::read::Most;
 use crate::waiting::hand_over::LONGEST_HELD;
 use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::{PopOrder, ReadMessages};
@@ -24,7 +25,7 @@ use proto::topic::{RETRY_PREFIX, group_of};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
-use store::{GetResult, LogSlice, MessageFilter, Store};
+use store::{GetResult, MessageFilter, Store};
 
 /// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
 const MOST_VAIN_READS: usize = 16;
@@ -286,7 +287,12 @@ impl Pop {
             let examined = Cell::from_mut(&mut popped.examined);
             let mut found = popped.other_members.read(&self.filter, from, |filter| {
                 let filter = MeteredFilter { filter: &OwnRetries { filter, topic, group: &queue.group }, examined };
-                broker.store.get_filtered(topic, queue_id, from, max_messages, max_bytes, &filter)
+                broker.read(
+                    &queue.group,
+                    (topic, queue_id, from),
+                    Most { messages: max_messages, bytes: max_bytes },
+                    &filter,
+                )
             });
             if found.next_begin_offset > barrier && from >= found.min_offset {
                 found.end_at(from, barrier);
@@ -344,6 +350,9 @@ impl Pop {
         if self.request.begins_at_end && group_of(topic).is_none() && !broker.catalog.has_offsets(group, topic) {
             popped.is_new_group = true;
             return false;
+        }
+        if *topic == self.from.topic && !broker.catalog.has_offsets(group, topic) {
+            new_groups::begin_behind_hidden(broker, group, topic, self.from.queues);
         }
         broker.commit_first(group, topic, *queue_id, new_groups::first_offset(broker, topic, *queue_id))
     }
@@ -412,7 +421,7 @@ impl Pop {
     }
 
     /// Adds a message to the answer. One from a retry topic gets the name of the topic that was asked for.
-    fn add(&self, broker: &Broker, claim: &Claim<'_>, message: &LogSlice, offset: i64, popped: &mut Popped) {
+    fn add(&self, broker: &Broker, claim: &Claim<'_>, message: &[u8], offset: i64, popped: &mut Popped) {
         let Claim { queue, from, .. } = *claim;
         let is_retry = *queue.topic != *self.from.topic && queue.topic.starts_with(RETRY_PREFIX);
         if is_retry

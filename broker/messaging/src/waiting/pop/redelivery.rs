@@ -21,6 +21,7 @@ use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use store::MessageBytes;
 
 /// Messages that one round copies.
 const BATCH: usize = 256;
@@ -231,13 +232,20 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<M
         return Err(InternalAppendError::NotNow("this master's log is not confirmed yet".to_owned()).into());
     }
     let offsets = due.offset..due.offset + 1;
-    let Some(entry) = entries.first() else {
+    // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
+    let in_log = entries.first().map(|entry| broker.store.waiting_record((topic, queue, due.offset), entry));
+    let record = match in_log.transpose().map_err(not_now)?.flatten() {
+        Some(record) => Some(MessageBytes::InLog(record)),
+        None => {
+            let packed = broker.packed_message(topic, queue, due.offset);
+            packed.map_err(InternalAppendError::NotNow)?.map(MessageBytes::InMemory)
+        }
+    };
+    if record.is_none() && entries.is_empty() {
         let min = broker.store.queue_bounds(topic, queue).map_or(0, |it| it.0);
         broker.skip_gaps(&due.queue, &broker.store.gaps_before(topic, queue, offsets.start, min.min(offsets.end)));
         return Ok(None);
-    };
-    // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
-    let record = broker.store.waiting_record((topic, queue, due.offset), entry).map_err(not_now)?;
+    }
     broker.waiting.redeliveries.lock().spend(record.as_deref().map_or(0, <[u8]>::len));
     let record = record.as_deref().and_then(|it| Record::decode(it).ok());
     if record.is_none() {

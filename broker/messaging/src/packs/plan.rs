@@ -1,0 +1,73 @@
+//! Decides which packs can go, and which topics fill a disk. Pure.
+
+use catalog::{Pack, PackState};
+use proto::Offset;
+use std::collections::BTreeMap;
+
+/// A topic fills a disk only if its packs take this part of it: 1 %.
+const PART_OF_DISK: u64 = 100;
+/// And if they have this part of the largest topic's bytes.
+const PART_OF_LARGEST: u64 = 4;
+
+/// What keeps the packs of one topic.
+#[derive(Clone, Debug, Default)]
+pub struct Keepers {
+    /// The first offset that some group has not read, by queue id.
+    pub unread: BTreeMap<i32, i64>,
+    pub reserved_ms: Option<i64>,
+    /// Whether nothing tells who needs its messages. So it is with dead letters that no group reads.
+    pub keeps_all: bool,
+    pub can_be_undeleted: bool,
+}
+
+impl Keepers {
+    /// `now_ms` is in ms since 1970, and the master's log begins at `log_min`.
+    pub fn keep(&self, pack: &Pack, now_ms: i64, log_min: Offset) -> bool {
+        match pack.state {
+            PackState::Dropped(_) => false,
+            PackState::Hidden => self.can_be_undeleted,
+            PackState::Live => {
+                // Its file may be deleted at any moment, because the pack is there.
+                pack.log.end > log_min
+                    || self.keeps_all
+                    || self.reserved_ms.is_some_and(|it| now_ms < pack.newest_ms.saturating_add(it))
+                    || has_unread(pack, &self.unread)
+            }
+        }
+    }
+}
+
+pub(super) fn has_unread(pack: &Pack, unread: &BTreeMap<i32, i64>) -> bool {
+    pack.queues.iter().any(|(id, offsets)| unread.get(id).is_some_and(|first| *first < offsets.end))
+}
+
+/// Whether a topic is among those that fill a disk which is almost full. All numbers are bytes.
+pub(super) fn fills_disk(own_packs: u64, largest_packs: u64, disk: u64) -> bool {
+    own_packs > 0 && own_packs >= disk / PART_OF_DISK && own_packs >= largest_packs / PART_OF_LARGEST
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_reason_alone_keeps_a_pack() {
+        let pack = Pack { log: 10..100, queues: vec![(2, 5..9)], newest_ms: 1_000, ..Pack::default() };
+        let keeps = |keepers: Keepers| keepers.keep(&pack, 2_000, 100);
+        let unread = |id, first| Keepers { unread: [(id, first)].into(), ..Keepers::default() };
+        let reserved = |ms| Keepers { reserved_ms: Some(ms), ..Keepers::default() };
+        assert_eq!([unread(2, 8), unread(2, 9), unread(1, 0)].map(keeps), [true, false, false]);
+        assert_eq!([reserved(1_001), reserved(1_000), reserved(i64::MAX)].map(keeps), [true, false, true]);
+        assert!(keeps(Keepers { keeps_all: true, ..Keepers::default() }));
+        assert!(Keepers::default().keep(&pack, 2_000, 0), "its file is still there");
+        let hidden = Pack { state: PackState::Hidden, ..pack.clone() };
+        assert!(!unread(2, 0).keep(&hidden, 2_000, 100), "these are the groups of a new topic");
+        assert!(Keepers { can_be_undeleted: true, ..Keepers::default() }.keep(&hidden, 2_000, 100));
+    }
+
+    #[test]
+    fn only_large_topics_fill_a_disk() {
+        assert_eq!([400, 100, 99].map(|own| fills_disk(own, 400, 1_000)), [true, true, false]);
+        assert!(!fills_disk(9, 9, 1_000), "something else fills it");
+    }
+}

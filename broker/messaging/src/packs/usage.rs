@@ -1,0 +1,73 @@
+//! What each topic takes in the log and in packs, and why. It reads the queues.
+
+use super::plan::{fills_disk, has_unread};
+use crate::broker::Broker;
+use crate::consume::unread::UnreadMessages;
+use catalog::attributes::{self, Limits};
+use proto::body::TopicStorage;
+use proto::light_queue;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use store::Store;
+
+/// So many runs of so many entries give the mean size of a queue's messages.
+const SAMPLES: i64 = 8;
+const SAMPLE_ENTRIES: i64 = 32;
+const MOST_GROUPS: usize = 10;
+
+/// The topics that are measured all the time.
+pub fn watched(broker: &Broker) -> BTreeSet<Arc<str>> {
+    let (settings, table) = (broker.catalog.settings(), broker.pack_table());
+    let set =
+        settings.topics.iter().filter(|it| attributes::reserved_ms(it).is_some() || Limits::of(it).storage.is_some());
+    let packed = table.topics().filter(|topic| table.of(topic).any(|it| !it.is_dropped()));
+    set.map(|it| it.topic_name.as_str()).chain(packed).map(Arc::from).collect()
+}
+
+/// `full_disk` is the size of the store's disk, if that is almost full. The largest topic comes first.
+pub fn measure(broker: &Broker, topics: &BTreeSet<Arc<str>>, full_disk: Option<u64>) -> Vec<TopicStorage> {
+    let (settings, table) = (broker.catalog.settings().clone(), broker.pack_table());
+    let unread = (!table.is_empty()).then(|| UnreadMessages::find(broker));
+    let mut groups = BTreeMap::<&str, Vec<String>>::new();
+    for (topic, group, offsets) in unread.iter().flat_map(UnreadMessages::offsets) {
+        if groups.get(topic).is_none_or(|it| it.len() < MOST_GROUPS)
+            && table.live(topic).any(|it| has_unread(it, offsets))
+        {
+            groups.entry(topic).or_default().push(group.to_owned());
+        }
+    }
+    let of_topic = |topic: &Arc<str>| {
+        let packs = |is_local| table.of(topic).filter(move |it| !it.is_dropped() && it.history.is_none() == is_local);
+        let config = settings.topics.config(topic);
+        TopicStorage {
+            topic: topic.to_string(),
+            log_bytes: log_bytes(&broker.store, topic),
+            local_pack_bytes: packs(true).map(|it| it.bytes).sum(),
+            archived_pack_bytes: packs(false).map(|it| it.bytes).sum(),
+            reserve_hours: config.and_then(attributes::reserved_ms).map(|it| it / attributes::HOUR_MS),
+            groups: groups.remove(&**topic).unwrap_or_default(),
+            limit_bytes: config.and_then(|it| Limits::of(it).storage),
+            fills_disk: false,
+        }
+    };
+    // A light queue has only entries, and its messages count for their own topic.
+    let mut all: Vec<_> = topics.iter().filter(|it| !light_queue::is_light(it)).map(of_topic).collect();
+    let largest = all.iter().map(|it| it.local_pack_bytes).max().unwrap_or(0);
+    for topic in &mut all {
+        topic.fills_disk = full_disk.is_some_and(|disk| fills_disk(topic.local_pack_bytes, largest, disk));
+    }
+    all.sort_by_key(|it| std::cmp::Reverse(it.bytes()));
+    all
+}
+
+fn log_bytes(store: &Store, topic: &str) -> u64 {
+    let of_queue = |queue_id| {
+        let (min, end) = store.queue_bounds(topic, queue_id).unwrap_or_default();
+        let step = ((end - min) / SAMPLES).max(SAMPLE_ENTRIES);
+        let starts = (min..end).step_by(step as usize);
+        let entries = starts.flat_map(|at| store.entries(topic, queue_id, at, SAMPLE_ENTRIES).unwrap_or_default());
+        let sizes: Vec<_> = entries.map(|it| if it.is_pre_blank() { 0 } else { it.size.max(0) as u128 }).collect();
+        (sizes.iter().sum::<u128>() * (end - min).max(0) as u128 / sizes.len().max(1) as u128) as u64
+    };
+    store.queues_with_messages(topic).into_iter().map(of_queue).sum()
+}

@@ -1,0 +1,108 @@
+//! Opens the places where packs lie, and knows which packs this replica's store has.
+
+use crate::backup;
+use archive::{ArchiveError, History, Shelf};
+use catalog::Pack;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use messaging::config::Config;
+use messaging::packs::PackSource;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+/// What this replica knows of a pack that belongs into its store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Copy {
+    Whole,
+    /// A part has turned out to be damaged or missing.
+    Damaged,
+    /// No member of the set has it either.
+    Nowhere,
+}
+
+pub(crate) struct Shelves {
+    config: Config,
+    /// By history. `None` stands for this replica's store.
+    opened: Mutex<BTreeMap<Option<String>, Shelf>>,
+    /// The history to which this master writes. Only that has the key for new objects.
+    writing: Mutex<Option<History>>,
+    /// By the pack's name.
+    pub(super) copies: Mutex<BTreeMap<String, Copy>>,
+    /// Of the last round.
+    pub(super) failure: Mutex<Option<String>>,
+}
+
+impl Shelves {
+    pub(crate) fn new(config: &Config) -> Shelves {
+        let (opened, writing, copies, failure) = Default::default();
+        Shelves { config: config.clone(), opened, writing, copies, failure }
+    }
+
+    pub(crate) fn write_to(&self, history: Option<History>) {
+        *self.writing.lock() = history;
+    }
+
+    pub(crate) fn own_history(&self) -> Option<History> {
+        self.writing.lock().clone()
+    }
+
+    /// Where a master puts packs.
+    pub(super) async fn for_new_packs(&self) -> Result<Shelf, ArchiveError> {
+        if !self.config.has_archive() {
+            return self.open(None).await;
+        }
+        let why = "this master has not written to the archive yet: see `mqadmin archiveStatus`";
+        self.own_history().map(|it| it.shelf()).ok_or_else(|| ArchiveError::Unavailable(why.into()))
+    }
+
+    pub(crate) async fn open(&self, history: Option<String>) -> Result<Shelf, ArchiveError> {
+        if let Some(shelf) = self.opened.lock().get(&history) {
+            return Ok(shelf.clone());
+        }
+        let (config, id) = (self.config.clone(), history.clone());
+        let open = move || match id {
+            None => Shelf::in_store(&config.root()),
+            Some(id) => {
+                config.check_archive_location().map_err(|why| ArchiveError::Unavailable(why.to_string()))?;
+                let bucket = backup::location(&config).open()?;
+                let history = History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id);
+                Ok(backup::with_secrets(history, &config).shelf())
+            }
+        };
+        let shelf = node::task::blocking(open).await.map_err(|it| ArchiveError::Unavailable(it.to_string()))??;
+        self.opened.lock().insert(history, shelf.clone());
+        Ok(shelf)
+    }
+
+    /// Whether the pack belongs into this replica's store, and is not known to be whole there.
+    pub(super) fn lacks(&self, pack: &Pack) -> bool {
+        pack.history.is_none() && !pack.is_dropped() && self.copies.lock().get(&pack.name()) != Some(&Copy::Whole)
+    }
+
+    pub(super) fn is_nowhere(&self, pack: &Pack) -> bool {
+        self.copies.lock().get(&pack.name()) == Some(&Copy::Nowhere)
+    }
+
+    /// Reads a part in this replica's store. If it is damaged, the next round replaces the pack.
+    async fn own_part(&self, pack: &str, part: &str) -> Result<Vec<u8>, ArchiveError> {
+        let read = self.open(None).await?.get(pack, part).await;
+        if let Err(ArchiveError::Damaged { .. } | ArchiveError::Missing(_)) = read
+            && let Some(copy @ Copy::Whole) = self.copies.lock().get_mut(pack)
+        {
+            *copy = Copy::Damaged;
+        }
+        read
+    }
+}
+
+impl PackSource for Shelves {
+    fn get<'a>(&'a self, pack: &'a Pack, part: &'a str) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        let read = async move {
+            match &pack.history {
+                None => self.own_part(&pack.name(), part).await,
+                history => self.open(history.clone()).await?.get(&pack.name(), part).await,
+            }
+        };
+        read.map(|read| read.map_err(|error| error.to_string())).boxed()
+    }
+}

@@ -1,0 +1,159 @@
+//! A group reads what has left the log for packs, while masters die, disks are replaced and the bucket is away
+//! (docs/RETENTION.md).
+
+use super::archive::site::{in_folder, now_ms, restored, spec, wait_archived};
+use super::left_behind::expiring_at_once;
+use baton_tests::cluster::CLUSTER_NAME;
+use baton_tests::s3::S3Server;
+use baton_tests::wire::Connection;
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, holds_within, logs, queries, wait_for, wait_until};
+use std::ops::Range;
+
+/// They fill some ten files of the log.
+const COUNT: i64 = 200;
+
+fn with_archive(archive: ClusterSpec) -> ClusterSpec {
+    let keys = expiring_at_once().broker_keys.into_iter().filter(|it| !it.starts_with("mappedFileSizeCommitLog"));
+    keys.fold(archive, |spec, key| spec.broker_key(&key))
+}
+
+fn master(cluster: &Cluster) -> &str {
+    &cluster.brokers[cluster.wait_master()].address
+}
+
+fn send(cluster: &Cluster, topic: &str, numbers: Range<i64>) {
+    let mut connection = Connection::open(master(cluster), TIMEOUT).expect("the master listens");
+    for number in numbers {
+        let request = queries::send_request(topic, 0, format!("{number:<12000}"));
+        assert_eq!(connection.call(request, TIMEOUT).expect("an answer").code, queries::OK);
+    }
+}
+
+/// A cluster in which only packs have the messages of `orders`, which the group `billing` has not read.
+fn with_backlog(spec: ClusterSpec) -> Cluster {
+    let cluster = Cluster::start(spec);
+    ["orders", "clicks"].iter().for_each(|it| cluster.create_topic(it, 1));
+    cluster.create_group("billing");
+    assert_eq!(
+        queries::commit_offset(master(&cluster), "billing", "orders", 0, 0).expect("an answer").code,
+        queries::OK
+    );
+    send(&cluster, "orders", 0..COUNT);
+    let end = cluster.wait_equal_logs()[0].max_offset;
+    send(&cluster, "clicks", 0..50);
+    wait_until("no replica's log has them", TIMEOUT, || {
+        cluster.brokers.iter().all(|it| logs::files(&it.commit_log()).first().is_some_and(|first| first.0 >= end))
+    });
+    cluster
+}
+
+/// One pull, which must not move the group. Returns the next offset.
+#[track_caller]
+fn pull(broker: &str, topic: &str, offset: i64) -> Option<i64> {
+    let request = queries::pull_request("billing", topic, 0, offset, SECOND);
+    let (records, next) = queries::pulled(&baton_tests::wire::call(broker, request, 5 * SECOND).ok()?).ok()?;
+    let numbers = records.iter().map(|it| String::from_utf8_lossy(&it.body).trim().parse::<i64>().expect("a number"));
+    assert_eq!(Vec::from_iter(numbers), Vec::from_iter(offset..next), "from {offset} at {broker}");
+    (next > offset).then_some(next)
+}
+
+#[track_caller]
+fn read(cluster: &Cluster, topic: &str, offsets: Range<i64>) -> i64 {
+    let mut next = offsets.start;
+    while next < offsets.end {
+        next = wait_for("the next messages", TIMEOUT, || pull(master(cluster), topic, next));
+    }
+    next
+}
+
+fn kill_master(cluster: &mut Cluster) {
+    let (before, master) = (cluster.wait_whole(), cluster.wait_master());
+    cluster.brokers[master].kill();
+    cluster.wait_master_after(before.master_epoch);
+    cluster.brokers[master].start();
+}
+
+#[test]
+fn without_an_archive_they_survive_the_replacement_of_each_disk() {
+    let mut cluster = with_backlog(expiring_at_once());
+    for replica in 0..cluster.brokers.len() {
+        cluster.brokers[replica].kill();
+        cluster.wait_master();
+        wait_until("it has left the set", TIMEOUT, || cluster.whole_within(SECOND / 10).is_err());
+        cluster.brokers[replica].wipe();
+        cluster.brokers[replica].start();
+        cluster.wait_whole();
+    }
+    let next = read(&cluster, "orders", 0..COUNT / 2);
+    kill_master(&mut cluster);
+    read(&cluster, "orders", next..COUNT);
+    cluster.wait_whole();
+    queries::commit_offset(master(&cluster), "billing", "orders", 0, COUNT).expect("an answer");
+    wait_until("each replica has deleted its packs", TIMEOUT, || {
+        cluster.brokers.iter().all(|it| std::fs::read_dir(it.store().join("packs")).expect("a folder").count() == 0)
+    });
+}
+
+#[test]
+fn a_consumer_waits_while_the_bucket_hangs_and_masters_die() {
+    let Some(mut server) = S3Server::start() else { return };
+    let mut cluster = with_backlog(with_archive(spec(server.broker_keys())));
+    assert!(cluster.brokers.iter().all(|it| !it.store().join("packs").exists()));
+    let next = read(&cluster, "orders", 0..COUNT / 4);
+    server.process.pause();
+    kill_master(&mut cluster);
+    assert!(!holds_within(3 * SECOND, || pull(master(&cluster), "orders", next).is_some()));
+    send(&cluster, "orders", COUNT..COUNT + 50);
+    server.process.resume();
+    let next = read(&cluster, "orders", next..COUNT / 2);
+    kill_master(&mut cluster);
+    read(&cluster, "orders", next..COUNT + 50);
+}
+
+#[test]
+fn a_restored_set_takes_the_packs_into_its_own_history() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let spec = with_archive(in_folder(folder.path()));
+    let original = with_backlog(spec.clone());
+    wait_archived(&original);
+    drop(original);
+    let first = super::archive::site::history_folder(folder.path());
+    let packs = |history: &std::path::Path| {
+        let folders = std::fs::read_dir(history.join("packs")).into_iter().flatten().flatten();
+        folders.filter(|it| it.path().join("index").exists()).count()
+    };
+    let mut cluster = restored(&spec, &[]);
+    wait_until("the new history has all packs", TIMEOUT, || {
+        let histories = std::fs::read_dir(first.parent().expect("the set's folder")).expect("a folder").flatten();
+        histories.map(|it| it.path()).any(|it| it != first && packs(&it) == packs(&first))
+    });
+    wait_archived(&cluster);
+    std::fs::remove_dir_all(&first).expect("the folder is ours");
+    kill_master(&mut cluster);
+    read(&cluster, "orders", 0..COUNT);
+}
+
+#[test]
+fn a_deleted_topic_is_restored_up_to_a_time_from_packs_and_log() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let cluster = with_backlog(with_archive(in_folder(folder.path())));
+    send(&cluster, "orders", COUNT..COUNT + 3);
+    wait_archived(&cluster);
+    let until = now_ms();
+    wait_archived(&cluster);
+    send(&cluster, "orders", COUNT + 3..COUNT + 6);
+    cluster.mqadmin_line(&format!("deleteTopic -c {CLUSTER_NAME} -t orders")).unwrap();
+    wait_archived(&cluster);
+    // Nothing of the new topic expires before it is read.
+    for broker in &cluster.brokers {
+        cluster.mqadmin_line(&format!("updateBrokerConfig -b {} -k fileReservedTime -v 72", broker.address)).unwrap();
+    }
+    let restore = format!("restoreTopic -c {CLUSTER_NAME} -t orders --to again");
+    assert!(cluster.mqadmin_line(&restore).unwrap_err().contains("before its deletion"));
+    let said = cluster.mqadmin_line(&format!("{restore} --until {until}")).unwrap();
+    assert!(said.contains(&format!("restored {} messages", COUNT + 3)), "{said}");
+    assert_eq!(read(&cluster, "again", 0..COUNT + 3), COUNT + 3);
+    assert!(cluster.mqadmin_line(&format!("{restore} --until {until}")).unwrap_err().contains("has messages"));
+    let shown = cluster.mqadmin_line(&format!("topicStorage -c {CLUSTER_NAME}")).unwrap();
+    assert!(shown.contains("again"), "{shown}");
+}
