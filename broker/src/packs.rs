@@ -87,9 +87,7 @@ impl Keeper {
     async fn secure(&mut self) -> anyhow::Result<()> {
         let Server { broker, shelves, .. } = &*self.server;
         let (table, promoted) = (broker.pack_table(), broker.promoted_ms());
-        // What a slave has secured may be known to no other replica.
         if self.secured.0 != table || (self.secured.1 != promoted && !table.is_empty()) {
-            broker.packs.safe.store(Arc::default());
             self.secured = (listing::secure(broker).await?, promoted);
         }
         let is_here = |pack: &&Arc<catalog::Pack>| !shelves.lacks(pack);
@@ -98,6 +96,7 @@ impl Keeper {
             false => self.secured.0.all().filter(is_here).cloned().collect(),
         };
         broker.packs.safe.store(Arc::new(safe));
+        *broker.packs.safe_under.lock() = self.secured.1;
         Ok(())
     }
 }

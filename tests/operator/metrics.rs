@@ -6,7 +6,12 @@ use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_until};
 use std::collections::BTreeSet;
 
 /// Metrics that appear only after an event that does not happen in this test.
-const RARE: [&str; 12] = [
+const RARE: [&str; 17] = [
+    "baton_topic_bytes",
+    "baton_topic_kept_for_group",
+    "baton_topic_reserve_seconds",
+    "baton_topic_limit_bytes",
+    "baton_limited_sends_total",
     "baton_certificate_expiry_timestamp_seconds",
     "baton_unread_kept_bytes",
     "baton_raft_staleness_seconds",

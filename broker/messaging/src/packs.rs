@@ -47,6 +47,8 @@ pub struct Packs {
     /// The packs that may replace this replica's log: it can read them, and neither a restart nor a failover makes it
     /// forget them.
     pub safe: ArcSwap<PackTable>,
+    /// [`Broker::promoted_ms`] when they became safe. What a slave has listed may be known to no other replica.
+    pub safe_under: Mutex<Option<i64>>,
     /// As of the last look at the disks, for the topics that [`usage::watched`] names.
     pub usage: ArcSwap<BTreeMap<String, TopicStorage>>,
     /// By the pack's name, the queue and the first offset.

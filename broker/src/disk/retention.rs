@@ -284,11 +284,19 @@ impl KeptFrom {
             FreeSpace::Forced => Offset::MAX,
             // Any message may be unread, until a master's tables say otherwise.
             _ if broker.check_tables().is_err() => 0,
-            _ if broker.is_master() => UnreadMessages::find(broker).first_position(),
-            // Only the master knows that each of its successors has a pack listed. It then deletes its own file.
-            _ => UnreadMessages::with_packs_below(broker, needed_from).first_position(),
+            _ => UnreadMessages::with_packs_below(broker, packs_count_below(broker, needed_from)).first_position(),
         };
         KeptFrom { members, waiting, all: members.min(others).min(dispatched).min(waiting).min(unread) }
+    }
+}
+
+/// Only the master knows that each of its successors has a pack listed. It then deletes its own file.
+fn packs_count_below(broker: &Broker, needed_from: Offset) -> Offset {
+    match broker.promoted_ms() {
+        None if broker.is_master() => 0,
+        None => needed_from,
+        promoted if promoted == *broker.packs.safe_under.lock() => Offset::MAX,
+        Some(_) => 0,
     }
 }
 

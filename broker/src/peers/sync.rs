@@ -13,7 +13,7 @@ use crate::packs::{Shelves, lacks_any};
 use crate::peers::queue_tables::from_table;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
-use catalog::Update;
+use catalog::{PackTable, Update};
 use catalog::follower::{Follower, Input, Log, Next, Output};
 use catalog::sync::{Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, Wanted};
 use ha::{MasterAddress, Role};
@@ -34,6 +34,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long the master may hold the poll.
 const WAIT: Duration = Duration::from_secs(5);
+/// The same while this slave fetches packs. Only its next poll tells that it has them.
+const WAIT_WITHOUT_PACKS: Duration = Duration::from_millis(250);
 /// How much longer this slave waits for the answer.
 const GRACE: Duration = Duration::from_secs(3);
 /// An answer of up to so many bytes is decoded faster than another thread is woken.
@@ -163,6 +165,8 @@ struct Session<'a> {
     next: Next,
     /// Whether the master has listed packs, which the catalog may not have yet.
     has_heard_of_packs: bool,
+    /// The list and the beginning of the log with which this replica was last found to lack no pack.
+    complete_with: Option<(PackTable, Offset)>,
 }
 
 impl<'a> Session<'a> {
@@ -173,8 +177,17 @@ impl<'a> Session<'a> {
             following,
             follower: Follower::default(),
             next: Next::FIRST,
-            has_heard_of_packs: false,
+            has_heard_of_packs: false, complete_with: None,
         }
+    }
+
+    /// Such a replica must not join the SyncStateSet.
+    fn lacks_packs(&mut self, shelves: &Shelves, applied: u64) -> bool {
+        let now = Some((self.broker.pack_table(), self.broker.store.min_offset()));
+        if self.complete_with != now {
+            self.complete_with = now.filter(|_| !lacks_any(self.broker, shelves));
+        }
+        self.complete_with.is_none() || (self.has_heard_of_packs && applied == 0)
     }
 
     /// Polls or waits once, and carries out what follows from that.
@@ -182,13 +195,14 @@ impl<'a> Session<'a> {
         let Broker { store, replication, config, catalog, .. } = &**self.broker;
         let input = match self.next {
             Next::Poll { has, applied, may_be_held } => {
-                let lacks_packs = (self.has_heard_of_packs && applied == 0) || lacks_any(self.broker, shelves);
+                let lacks_packs = self.lacks_packs(shelves, applied);
+                let wait = if lacks_packs { WAIT_WITHOUT_PACKS } else { WAIT };
                 let request = SyncRequest {
                     broker_id: self.following.own,
                     has,
                     applied,
                     is_learner: config.async_learner || lacks_packs,
-                    wait: if may_be_held { WAIT.as_millis() as u64 } else { 0 },
+                    wait: if may_be_held { wait.as_millis() as u64 } else { 0 },
                     takes_delta: !catalog.is_lost(),
                     wants: Wanted::Beginning,
                 };

@@ -87,10 +87,15 @@ impl Broker {
             return GetResult { gaps, ..nothing(GetStatus::OffsetTooSmall, first, (first, found.max_offset)) };
         }
         let has_read_log = matches!(found.status, GetStatus::Found | GetStatus::NoMatchedMessage);
-        if (has_read_log && found.gaps.is_empty()) || found.status == GetStatus::OffsetOverflowOne {
+        let is_answered = (has_read_log && found.gaps.is_empty()) || found.status == GetStatus::OffsetOverflowOne;
+        if is_answered && found.min_offset == 0 {
             return found;
         }
         let table = self.pack_table();
+        if is_answered {
+            let oldest = table.of_queue(topic, queue_id).next().map_or(found.min_offset, |it| it.1.start);
+            return GetResult { min_offset: oldest.min(found.min_offset), ..found };
+        }
         let Some((pack, packed)) = table.at_or_after(topic, queue_id, offset) else { return found };
         // A slave's log may reach further back than the packs.
         if found.max_offset > offset && found.next_begin_offset <= packed.start && offset < packed.start {
