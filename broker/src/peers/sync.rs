@@ -13,9 +13,9 @@ use crate::packs::{Shelves, lacks_any};
 use crate::peers::queue_tables::from_table;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
-use catalog::{PackTable, Update};
 use catalog::follower::{Follower, Input, Log, Next, Output};
 use catalog::sync::{Long, MASTER_BOOT_ID, MAX_UNPACKED, Packing, SyncBody, SyncRequest, SyncResponse, Wanted};
+use catalog::{PackTable, Update};
 use ha::{MasterAddress, Role};
 use java::follow_java;
 use messaging::Broker;
@@ -177,7 +177,8 @@ impl<'a> Session<'a> {
             following,
             follower: Follower::default(),
             next: Next::FIRST,
-            has_heard_of_packs: false, complete_with: None,
+            has_heard_of_packs: false,
+            complete_with: None,
         }
     }
 

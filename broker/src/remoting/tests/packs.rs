@@ -248,9 +248,7 @@ async fn the_packs_of_a_deleted_topic_are_not_read_until_it_is_undeleted() {
     let broker = with_packs(&[]).await;
     let running = broker.broker();
     running.set_live(Config { file_reserved_time: 72, ..Config::clone(&running.live()) });
-    messaging::settings::delete_topic(&running, "Orders".into(), Reach::ThisSet)
-        .await
-        .expect("deleted");
+    messaging::settings::delete_topic(&running, "Orders".into(), Reach::ThisSet).await.expect("deleted");
     change_topic(&broker, "Orders", &[]).await;
     let (answer, header) = broker.pull("Orders", 0, "*", Duration::ZERO).await;
     assert_eq!((answer.code, header.next_begin_offset), (response::PULL_OFFSET_MOVED, COUNT as i64));
