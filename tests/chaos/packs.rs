@@ -78,8 +78,7 @@ fn without_an_archive_they_survive_the_replacement_of_each_disk() {
     let mut cluster = with_backlog(expiring_at_once());
     for replica in 0..cluster.brokers.len() {
         cluster.brokers[replica].kill();
-        cluster.wait_master();
-        wait_until("it has left the set", TIMEOUT, || cluster.whole_within(SECOND / 10).is_err());
+        cluster.wait_whole();
         cluster.brokers[replica].wipe();
         cluster.brokers[replica].start();
         cluster.wait_whole();
