@@ -153,7 +153,7 @@ pub(super) fn check_asked_name(group: &str) -> Result<(), Frame> {
 pub(super) fn count_rows(broker: &Broker, topics: &BTreeSet<String>, bytes: usize) -> Result<usize, Frame> {
     let size = |topic: &String| {
         let queues = settings_of(broker, topic).map_or(0, |it| it.read_queue_nums.max(0));
-        let rows = queues as usize + queues_from(&broker.store, topic, queues).count();
+        let rows = queues as usize + queues_from(broker, topic, queues).count();
         rows * (SHORTEST_ROW + topic.len() + broker.config.broker_name.len())
     };
     let bytes = bytes + topics.iter().map(size).sum::<usize>();
@@ -206,7 +206,7 @@ pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<
         true => at.lag() > 0,
         false => *id < settings.write_queue_nums,
     };
-    let beyond = queues_from(&broker.store, topic, settings.read_queue_nums).map(of_queue).filter(is_unread);
+    let beyond = queues_from(broker, topic, settings.read_queue_nums).map(of_queue).filter(is_unread);
     Some((0..settings.read_queue_nums).map(of_queue).chain(beyond).collect())
 }
 

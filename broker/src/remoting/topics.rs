@@ -24,7 +24,6 @@ use proto::topic::{is_system_topic, reply_topic, validate_topic};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use store::Store;
 
 /// Topics per answer to 21 and groups per answer to 201 (`splitMetadataSize`).
 pub(super) const PAGE: usize = 2000;
@@ -232,7 +231,7 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let topic_put_tps = broker.statistics.sent.tps(&topic, "");
     let mut table = TopicStatsTable { topic_put_tps, ..Default::default() };
     let queues = config.read_queue_nums.max(config.write_queue_nums);
-    for queue_id in (0..queues).chain(queues_from(&broker.store, &topic, queues)) {
+    for queue_id in (0..queues).chain(queues_from(broker, &topic, queues)) {
         let (min, max) = broker.readable_bounds(&topic, queue_id).unwrap_or((0, 0));
         let last = if max > min { broker.time_not_after(&topic, queue_id, max - 1) } else { None };
         let offset = TopicOffset {
@@ -246,8 +245,8 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
 }
 
 /// The queues from `first` on that still have messages. Consumers no longer read them after the topic got fewer queues.
-pub(super) fn queues_from(store: &Store, topic: &str, first: i32) -> impl Iterator<Item = i32> + use<> {
-    store.queues_with_messages(topic).into_iter().filter(move |it| *it >= first)
+pub(super) fn queues_from(broker: &Broker, topic: &str, first: i32) -> impl Iterator<Item = i32> + use<> {
+    broker.readable_queues(topic).into_iter().filter(move |it| *it >= first)
 }
 
 pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue {

@@ -20,6 +20,7 @@ groups:
 users:
   - name: shop
     passwordEnv: SHOP_PASSWORD
+    limitMessages: 2000
     policies:
       - {resource: 'Topic:orders', actions: [pub]}
       - {resource: 'Group:billing', actions: [Sub]}
@@ -63,7 +64,12 @@ fn a_file_is_applied_once_exported_and_pruned() {
     sets.send(1, "audit");
     let smaller = "topics: [{name: orders, type: FIFO, queues: 4}]\nusers: [{name: shop}]";
     let said = sets.apply(smaller, &["--prune"]).unwrap();
-    for line in ["- topic audit on broker-b: loses 1 messages", "- group billing: loses", "- policy of shop"] {
+    for line in [
+        "- topic audit on broker-b: loses 1 messages",
+        "- group billing: loses",
+        "- policy of shop",
+        "~ user shop: limitMessages",
+    ] {
         assert!(said.contains(line), "{said}");
     }
     assert!(sets.apply(smaller, &["--prune"]).unwrap().ends_with("matches the file\n"));

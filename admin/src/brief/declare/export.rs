@@ -73,5 +73,7 @@ fn user(name: &str, info: &UserInfo, acl: Option<&AclInfo>) -> User {
         }));
     }
     let (is_super, disabled) = (is(&info.user_type, "Super"), is(&info.user_status, "disable"));
-    User { name: name.to_owned(), is_super, disabled, policies, ..User::default() }
+    let [limit_messages, limit_bytes] =
+        [info.baton_limit_messages, info.baton_limit_bytes].map(|it| it?.try_into().ok());
+    User { name: name.to_owned(), is_super, disabled, limit_messages, limit_bytes, policies, ..User::default() }
 }

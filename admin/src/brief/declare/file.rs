@@ -8,6 +8,7 @@ use proto::code::request;
 use proto::topic::perm;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 pub(super) const MESSAGE_TYPE: &str = "message.type";
@@ -92,6 +93,10 @@ pub(super) struct User {
     pub is_super: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit_messages: Option<NonZeroU64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit_bytes: Option<NonZeroU64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<Policy>,
 }

@@ -136,6 +136,9 @@ impl Planner<'_> {
             password: user.password.clone().or_else(|| present.map_or_else(elsewhere, |it| it.password.clone())),
             user_type: Some(if user.is_super { "Super" } else { "Normal" }.to_owned()),
             user_status: Some(if user.disabled { "disable" } else { "enable" }.to_owned()),
+            // 0 removes a limit.
+            baton_limit_messages: Some(user.limit_messages.map_or(0, u64::from)),
+            baton_limit_bytes: Some(user.limit_bytes.map_or(0, u64::from)),
             ..UserInfo::default()
         };
         if present.is_none() && wanted.password.is_none() {
@@ -157,6 +160,8 @@ impl Planner<'_> {
                     password.as_ref().map(|_| "password"),
                     (present.user_type != wanted.user_type).then_some("super"),
                     (present.user_status != wanted.user_status).then_some("disabled"),
+                    (present.baton_limit_messages != user.limit_messages.map(u64::from)).then_some("limitMessages"),
+                    (present.baton_limit_bytes != user.limit_bytes.map(u64::from)).then_some("limitBytes"),
                 ];
                 let parts = Vec::from_iter(parts.into_iter().flatten()).join(", ");
                 if !parts.is_empty() {

@@ -66,12 +66,16 @@ pub fn check_order_stays(broker: &Broker, wanted: &TopicConfig) -> Result<(), St
     }
     for group in broker.catalog.groups_of(topic).into_iter().filter(|it| is_reader(broker, &settings, it)) {
         let pulls_in_order = broker.catalog.read(|it| it.locks().is_group_locked(monotonic_ms(), &group));
-        for queue_id in broker.store.queues_with_messages(topic) {
-            let next = broker.catalog.offset(&group, topic, queue_id).unwrap_or(0);
-            let first = broker.store.queue_bounds(topic, queue_id).map_or(0, |(first, _)| first);
-            let found = broker.store.get(topic, queue_id, next.max(first), 1, usize::MAX, &|_| true);
-            let Some(Ok(unread)) = found.messages.first().map(|it| Record::decode(it)) else { continue };
-            let is_placed = properties::get(unread.properties, properties::SHARDING_KEY).is_some();
+        for queue_id in broker.readable_queues(topic) {
+            let (first, end) = broker.readable_bounds(topic, queue_id).unwrap_or_default();
+            let next = broker.catalog.offset(&group, topic, queue_id).map_or(first, |it| it.max(first));
+            if next >= end {
+                continue;
+            }
+            // A message that only a pack has counts as one whose producer chose the queue.
+            let found = broker.store.get(topic, queue_id, next, 1, usize::MAX, &|_| true);
+            let unread = found.messages.first().and_then(|it| Record::decode(it).ok());
+            let is_placed = unread.is_some_and(|it| properties::get(it.properties, properties::SHARDING_KEY).is_some());
             if pulls_in_order || !is_placed || !broker.has_declaration() {
                 return Err(format!(
                     "group {group} has a backlog in queue {queue_id}, which later messages of the same keys would \
