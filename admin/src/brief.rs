@@ -5,12 +5,14 @@ mod health;
 mod send;
 mod status;
 mod tail;
+mod trace;
 
 pub use declare::{ApplyArgs, ExportArgs, apply, export};
 pub use health::{HealthArgs, health};
 pub use send::{SendArgs, send};
 pub use status::{StatusArgs, status};
 pub use tail::{TailArgs, tail};
+pub use trace::{TraceArgs, trace};
 
 use crate::profile::Profile;
 use anyhow::Context;

@@ -3,7 +3,7 @@
 //! ```text
 //! page ──POST──▶ origin ──▶ call ──▶ topology ──GET /status.json──▶ all servers          (needs no user)
 //!                             ├────▶ trends ────GET /trends.json──▶ all brokers          (needs no user)
-//!                             └────▶ topics, groups, messages, changes ──remoting──▶     (signed as the user)
+//!                             └────▶ topics, groups, messages, traces, changes ──remoting──▶ (signed as the user)
 //! ```
 //!
 //! It is a client of the cluster like `mqadmin`, and signs nothing with its server's secret. It keeps no sessions: each
@@ -21,6 +21,7 @@ mod messages;
 mod origin;
 mod topics;
 mod topology;
+mod traces;
 mod trends;
 
 use crate::mqbench::http;

@@ -4,9 +4,11 @@
 
 pub mod brief;
 pub mod console;
+pub mod instant;
 mod mqadmin;
 pub mod mqbench;
 pub mod profile;
+mod trace;
 
 pub use mqadmin::mqadmin;
 pub use mqbench::mqbench;

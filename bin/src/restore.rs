@@ -1,10 +1,9 @@
 //! The command line of `mqbroker restore`.
 
 use crate::print_line;
+use admin::instant;
 use broker::restore::{self, Options};
 use clap::{Args, Parser, Subcommand};
-use jiff::Timestamp;
-use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use std::path::PathBuf;
 use tokio_util::sync::CancellationToken;
@@ -26,8 +25,9 @@ pub struct Restore {
     /// The broker's configuration, which names the archive, the set and the store
     #[arg(short = 'c', long = "configFile", value_name = "FILE")]
     pub config_file: Option<PathBuf>,
-    /// Restore the set as it was then: 2027-01-04T09:30:00Z, or this host's time without the Z
+    /// Restore the set as it was then: -1h, 2027-01-04T09:30:00Z, or this host's time without the Z
     #[arg(long, value_name = "TIME", value_parser = milliseconds, conflicts_with = "follow")]
+    #[arg(allow_hyphen_values = true)]
     until: Option<i64>,
     /// Go on as a standby until stopped. Then start the broker to take over
     #[arg(long)]
@@ -62,30 +62,6 @@ impl Restore {
     }
 }
 
-/// Also reads the two forms that mqadmin takes.
-fn milliseconds(text: &str) -> Result<i64, &'static str> {
-    let local = || {
-        // A date alone would mean its midnight, which is easily a day too early.
-        let has_time = text.contains(':');
-        let civil =
-            text.parse().or_else(|_| DateTime::strptime("%Y-%m-%d#%H:%M:%S:%3f", text)).ok().filter(|_| has_time)?;
-        civil.to_zoned(TimeZone::system()).ok().map(|zoned| zoned.timestamp())
-    };
-    let time = text.parse::<Timestamp>().ok().or_else(local).map(Timestamp::as_millisecond);
-    time.or(text.parse().ok().filter(|_| text.len() == 13))
-        .ok_or("want a date and a time, such as 2027-01-04T09:30:00Z")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_is_read_as_logs_and_tools_print_it() {
-        let forms = ["2027-01-04T09:30:00.250Z", "2027-01-04 17:30:00.25+08:00", "1799055000250"];
-        assert_eq!(forms.map(milliseconds), [Ok(1_799_055_000_250); 3]);
-        assert_eq!(milliseconds("2027-01-04#09:30:00:250"), milliseconds("2027-01-04 09:30:00.250"));
-        assert!(milliseconds("2027-01-04 09:30").is_ok());
-        assert!(["2027-01-04", "yesterday", "1799055000", ""].iter().all(|text| milliseconds(text).is_err()));
-    }
+fn milliseconds(text: &str) -> Result<i64, String> {
+    instant::parse(text, &TimeZone::system()).ok_or_else(|| format!("want {}", instant::FORMS))
 }

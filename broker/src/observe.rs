@@ -1,7 +1,7 @@
 //! What operators see over HTTP. Begin with [`status`].
 
 mod health;
-mod lag;
+pub(crate) mod lag;
 pub(crate) mod metrics;
 mod page;
 pub(crate) mod status;

@@ -31,6 +31,7 @@ pub(crate) mod runtime;
 mod slave_sync;
 mod statistics;
 mod topics;
+mod trace;
 mod truncated;
 mod unserved;
 pub(crate) mod users;

@@ -97,7 +97,7 @@ impl Registry {
 
     pub(crate) fn status(&self) -> Status {
         let now = monotonic_ms();
-        Status::of(&self.published.load().nameserver, self.proxies.read().list(now).proxies, now)
+        Status::of(&self.published.load().nameserver, &self.proxies.read(), now)
     }
 
     /// How many broker sets take no message of any topic.

@@ -1,6 +1,7 @@
 //! Serves health checks, `/metrics` and `/status.json` on the nameserver's port.
 
 use crate::metrics::metrics;
+use crate::proxies::Proxies;
 use crate::registry::Registry;
 use crate::route::Source;
 use crate::rpc::{Nameserver, Peer};
@@ -35,10 +36,13 @@ pub(crate) struct Status {
     /// Some of the proxies, those with problems first.
     proxies: Vec<ProxyReport>,
     proxy_count: usize,
+    /// Those that have lately stopped reporting.
+    gone_proxies: Vec<ProxyReport>,
 }
 
 impl Status {
-    pub(crate) fn of(nameserver: &Nameserver, mut proxies: Vec<ProxyReport>, now: Millis) -> Status {
+    pub(crate) fn of(nameserver: &Nameserver, reported: &Proxies, now: Millis) -> Status {
+        let mut proxies = reported.list(now).proxies;
         let proxy_count = proxies.len();
         proxies.sort_by_key(|proxy| proxy.problems.is_empty());
         proxies.truncate(MOST_PROXIES);
@@ -56,6 +60,7 @@ impl Status {
             cluster: nameserver.table.cluster_info(),
             proxies,
             proxy_count,
+            gone_proxies: reported.gone(now),
         }
     }
 }

@@ -16,6 +16,7 @@ mod running_info;
 mod statistics;
 mod storage;
 mod timer;
+mod trace;
 mod trends;
 mod unread;
 
@@ -35,5 +36,6 @@ pub use running_info::*;
 pub use statistics::*;
 pub use storage::*;
 pub use timer::*;
+pub use trace::*;
 pub use trends::*;
 pub use unread::*;

@@ -244,6 +244,10 @@ pub mod request {
     pub const BATON_RESTORE_TOPIC: i32 = 31072;
     /// Baton, operator to master: say how far that is.
     pub const BATON_RESTORE_STATUS: i32 = 31073;
+    /// Baton, operator to master: say what has become of the messages with a key or an id.
+    pub const BATON_TRACE: i32 = 31080;
+    /// Baton, operator to master: return how a group has moved through a topic in the last minutes.
+    pub const BATON_GROUP_FLOW: i32 = 31081;
 }
 
 /// How a request ended (`RemotingSysResponseCode`, `ResponseCode`).

@@ -256,6 +256,12 @@ pub fn retain<'a>(properties: &'a str, keep: impl Fn(&str) -> bool) -> Cow<'a, s
     Cow::Owned(kept)
 }
 
+/// Whether the value of [`KEYS`] has each word of `wanted`.
+pub fn has_keys(keys: Option<&str>, wanted: &str) -> bool {
+    let mut words = wanted.split(KEY_SEPARATOR).filter(|it| !it.is_empty());
+    keys.is_some_and(|keys| words.all(|word| keys.split(KEY_SEPARATOR).any(|key| key == word)))
+}
+
 /// The code of `TAGS` in a consume queue entry: Java's `String.hashCode`, sign-extended. 0 if there are no tags.
 pub fn tags_code(tags: Option<&str>) -> i64 {
     tags.map_or(0, |tags| i64::from(java_hash(tags)))

@@ -6,6 +6,7 @@ mod case;
 mod consuming;
 mod cost;
 mod entrances;
+mod fates;
 mod figures;
 mod further_sdks;
 mod producing;

@@ -34,6 +34,7 @@ const FILES: &[(&str, &str, &str)] = &[
     asset!("overview.js", "text/javascript"),
     asset!("timeline.js", "text/javascript"),
     asset!("topics.js", "text/javascript"),
+    asset!("trace.js", "text/javascript"),
 ];
 
 pub(super) fn added_to(router: Router) -> Router {

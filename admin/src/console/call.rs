@@ -4,8 +4,9 @@ use super::caller::{Answer, Caller, Credentials, in_time};
 use super::changes::{self, Change};
 use super::listing::Listing;
 use super::messages::{self, Cursor, Place};
-use super::{Mode, groups, topics, trends};
+use super::{Mode, groups, topics, traces, trends};
 use axum::body::Bytes;
+use jiff::tz::TimeZone;
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -29,6 +30,7 @@ pub(super) enum Call {
     Browse(Cursor),
     Find { topic: String, text: String, until: Option<i64> },
     Message(Place),
+    Trace(traces::Wanted),
     Change(Change),
 }
 
@@ -44,6 +46,7 @@ impl Call {
 
 impl Caller {
     pub async fn execute(&self, call: Call, trends: &trends::Cache) -> Answer<Bytes> {
+        let has_figures = !matches!(call, Call::SignIn | Call::Message(_) | Call::Change(_));
         let answer = match call {
             Call::Cluster => return Ok(self.topology.json.clone()),
             Call::Trends => return Ok(trends.get(&self.topology, &self.options).await),
@@ -56,8 +59,18 @@ impl Caller {
             Call::Browse(cursor) => in_time(messages::browse(self, cursor)).await,
             Call::Find { topic, text, until } => in_time(messages::find(self, &topic, &text, until)).await,
             Call::Message(place) => in_time(messages::one(self, &place)).await,
+            Call::Trace(wanted) => in_time(traces::find(self, wanted)).await,
             Call::Change(change) => changes::audited(self, &change).await,
         };
-        Ok(answer?.to_string().into())
+        let mut answer = answer?;
+        if has_figures {
+            answer["leftOut"] = self.unreached_sets().await.into_keys().collect();
+        }
+        Ok(answer.to_string().into())
     }
+}
+
+/// The time zone that a browser names.
+pub(super) fn zone(name: Option<String>) -> TimeZone {
+    name.and_then(|it| TimeZone::get(&it).ok()).unwrap_or(TimeZone::UTC)
 }

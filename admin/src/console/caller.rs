@@ -5,12 +5,18 @@ use super::{Failure, Options, TIMEOUT};
 use crate::mqadmin::commands::any_address;
 use axum::http::StatusCode;
 use client::{Admin, AdminOptions, Signing};
+use proto::body::SetState;
 use proto::code::request;
 use proto::remoting::Frame;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A nameserver that hangs must not delay an answer that is complete.
+const SETS_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) type Answer<T = Value> = Result<T, Failure>;
 
@@ -79,6 +85,21 @@ impl Caller {
     pub async fn sets_of(&self, topic: &str) -> Answer<Vec<(String, String)>> {
         let sets = self.admin.topic_route(topic).await?.broker_datas;
         Ok(sets.iter().filter_map(|it| Some((it.broker_name.clone(), any_address(it)?.to_owned()))).collect())
+    }
+
+    /// The broker sets of which no replica answers, with their clusters.
+    pub async fn unreached_sets(&self) -> BTreeMap<String, String> {
+        let (mut known, reached) = (self.topology.known_sets(), self.topology.sets());
+        known.retain(|set, _| !reached.contains_key(set.as_str()));
+        let Ok(registered) = self.admin.with_timeout(SETS_TIMEOUT).cluster_info().await else { return known };
+        // Controllers go on naming a set that is retired.
+        for cluster in BTreeSet::from_iter(known.values().cloned()) {
+            let declared = self.admin.declared_sets(&registered, &cluster).await;
+            known.retain(|set, _| declared.get(set) != Some(&SetState::Retired));
+        }
+        let absent = self.admin.absent_sets(&registered).await;
+        known.extend(absent.into_iter().filter(|(set, _)| !reached.contains_key(set.as_str())));
+        known
     }
 
     pub fn address_of(&self, set: &str) -> Answer<&str> {

@@ -118,7 +118,20 @@ async fn redeliver(caller: &Caller, place: &Place) -> Answer {
 async fn reset(caller: &Caller, group: &str, topic: &str, time: Option<i64>) -> Answer {
     // Brokers take a time before 1970 for the end of the queues.
     reset_offset::move_group(&caller.admin, group, topic, time.map(|it| it.max(0))).await?;
-    Ok(json!({}))
+    let moved = caller.admin.topic_route(topic).await?.broker_datas;
+    let mut missed = caller.unreached_sets().await;
+    missed.retain(|set, cluster| {
+        moved.iter().any(|it| it.cluster == *cluster) && moved.iter().all(|it| it.broker_name != *set)
+    });
+    if missed.is_empty() {
+        return Ok(json!({}));
+    }
+    let missed = Vec::from_iter(missed.into_keys()).join(", ");
+    let why = format!(
+        "The group was moved only in the broker sets that run. {missed} cannot be reached, and may have this topic \
+         too: reset it again when that is back."
+    );
+    Err(Failure::new(StatusCode::BAD_GATEWAY, why))
 }
 
 async fn switch_over(caller: &Caller, wanted: &Switchover) -> Answer {

@@ -35,6 +35,9 @@ impl From<AdminError> for Failure {
             AdminError::Refused { code: TOPIC_NOT_EXIST, .. } => Failure::not_found(
                 "No running broker has this topic. Check its name, or create it with `mqadmin updateTopic`.",
             ),
+            AdminError::Refused { address, remark, .. } if !remark.is_empty() => {
+                Failure::new(StatusCode::BAD_GATEWAY, format!("{address} refuses: {remark}"))
+            }
             AdminError::NoNameserver => Failure::not_found("No running broker names a nameserver in `namesrvAddr`."),
             AdminError::IllegalMessage { why } => Failure::new(StatusCode::BAD_REQUEST, why),
             AdminError::Call(CallError::Timeout { .. } | CallError::Closed { .. }) => {

@@ -5,8 +5,7 @@ use super::listing::{DETAILS, Listing};
 use super::{Failure, topics, trends};
 use crate::mqadmin::commands::explain_consumer;
 use axum::http::StatusCode;
-use jiff::tz::TimeZone;
-use proto::body::{ConsumeStats, ConsumerConnection};
+use proto::body::{ConsumeStats, ConsumerConnection, GroupFlow};
 use proto::light_queue;
 use proto::topic::{dlq_topic, is_system_group, validate_group, validate_topic};
 use serde_json::{Value, json};
@@ -50,6 +49,7 @@ pub(super) async fn one(caller: &Caller, group: &str) -> Answer {
     if validate_group(group).is_ok() {
         answer["trends"] = json!(trends::of_cluster(&caller.topology, &caller.options, Some(group)).await);
     }
+    answer["flow"] = json!(progress.flow.map(|it| it.samples));
     answer["retries"] = settings.retry_max_times.into();
     Ok(answer)
 }
@@ -58,7 +58,7 @@ pub(super) async fn one(caller: &Caller, group: &str) -> Answer {
 pub(super) async fn explain(caller: &Caller, group: &str, topic: &str, zone: Option<String>) -> Answer {
     // A missing topic's name is compared with all others, so it must be short.
     validate_topic(topic).map_err(|why| Failure::new(StatusCode::BAD_REQUEST, why.to_string()))?;
-    let zone = zone.and_then(|it| TimeZone::get(&it).ok()).unwrap_or(TimeZone::UTC);
+    let zone = super::call::zone(zone);
     Ok(json!({ "reasons": explain_consumer::reasons(&caller.admin, group, topic, &zone).await? }))
 }
 
@@ -74,16 +74,33 @@ async fn dead_letters(caller: &Caller, group: &str) -> Value {
     }
 }
 
+/// The last minutes of a group or a topic in all these broker sets. `None` if one of them does not tell.
+pub(super) async fn flow(
+    caller: &Caller,
+    brokers: &[&str],
+    group: Option<&str>,
+    topic: Option<&str>,
+) -> Answer<Option<GroupFlow>> {
+    let mut all = GroupFlow::default();
+    for address in brokers {
+        let Some(flow) = caller.admin.group_flow(address, group, topic).await? else { return Ok(None) };
+        all = all.joined(flow);
+    }
+    Ok(Some(all))
+}
+
 #[derive(Default)]
 pub(super) struct Progress {
     stats: ConsumeStats,
     connection: ConsumerConnection,
+    /// `None` if a broker does not tell.
+    flow: Option<GroupFlow>,
 }
 
 impl Progress {
     /// In one topic, or in all.
     pub async fn of(caller: &Caller, brokers: &[&str], group: &str, topic: Option<&str>) -> Answer<Progress> {
-        let mut all = Progress::default();
+        let mut all = Progress { flow: flow(caller, brokers, Some(group), topic).await?, ..Progress::default() };
         for address in brokers {
             let stats = caller.admin.consume_stats(address, group, topic).await?;
             all.stats.consume_tps += stats.consume_tps;
@@ -99,6 +116,7 @@ impl Progress {
         json!({
             "backlog": self.stats.offset_table.iter().map(|it| it.1.lag()).sum::<i64>(),
             "consumers": self.connection.connection_set.len(),
+            "lagMs": self.flow.as_ref().map(|it| it.lag_ms),
             "rate": self.stats.consume_tps,
         })
     }

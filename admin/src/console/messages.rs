@@ -8,7 +8,7 @@ use client::{MessageQueue, MessageView};
 use proto::code::response;
 use proto::header::QueryMessageRequest;
 use proto::message::parse_offset_message_id;
-use proto::properties::KEY_SEPARATOR;
+use proto::properties::{KEY_SEPARATOR, has_keys};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 /// Bytes of a body in a list, and of one that is opened.
 const PREVIEW: usize = 240;
 const WHOLE: usize = 256 << 10;
+/// Of a search text that are looked up.
+const MOST_WORDS: usize = 4;
 
 /// Where a message is: at the same offset in the commit log of each replica of its set.
 #[derive(Deserialize)]
@@ -101,13 +103,18 @@ pub(super) async fn browse(caller: &Caller, mut cursor: Cursor) -> Answer {
 
 /// The newest messages that have `text` as a key, or as either kind of id. Brokers have keys and ids in one index.
 pub(super) async fn find(caller: &Caller, topic: &str, text: &str, until: Option<i64>) -> Answer {
-    let query = id_query(topic, text, 0..until.unwrap_or(i64::MAX));
-    let query = QueryMessageRequest { max_num: MOST_BY_KEY, unique_key_query: None, ..query };
-    let has_key = |it: &MessageView| it.keys().is_some_and(|keys| keys.split(KEY_SEPARATOR).any(|it| it == text));
     let mut rows = Vec::new();
     for (set, address) in caller.sets_of(topic).await? {
-        let mut found = caller.admin.query_message(&address, &query).await?;
-        found.retain(|it| it.msg_id() == text || has_key(it));
+        let mut found = Vec::new();
+        // A space separates keys, so the index has the words of `order 17` one by one.
+        for word in text.split(KEY_SEPARATOR).filter(|it| !it.is_empty()).take(MOST_WORDS) {
+            let query = id_query(topic, word, 0..until.unwrap_or(i64::MAX));
+            let query = QueryMessageRequest { max_num: MOST_BY_KEY, unique_key_query: None, ..query };
+            found.extend(caller.admin.query_message(&address, &query).await?);
+        }
+        found.retain(|it| it.msg_id() == text || has_keys(it.keys(), text));
+        found.sort_by_key(|it| it.physical_offset);
+        found.dedup_by_key(|it| it.physical_offset);
         // The host in the id may be gone, and is the user's text. Only the offset is used.
         if let Some((_, offset)) = parse_offset_message_id(text).filter(|_| found.is_empty()) {
             found.extend(caller.admin.view_message(&address, offset).await.ok());

@@ -30,6 +30,7 @@ pub(super) async fn one(caller: &Caller, topic: &str) -> Answer {
     let figures = async |group: &str| Ok(groups::Progress::of(caller, &addresses, group, Some(topic)).await?.sums());
     let mut answer = sums(&stats);
     answer["groups"] = Listing::default().page(&readers, is_system_group, figures).await;
+    answer["flow"] = json!(groups::flow(caller, &addresses, None, Some(topic)).await?.map(|it| it.samples));
     answer["settings"] = settings.into();
     answer["offsets"] = json!(stats.offset_table.iter().take(DETAILS).collect::<Vec<_>>());
     Ok(answer)

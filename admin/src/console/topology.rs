@@ -147,6 +147,16 @@ impl Topology {
         all.into_iter().filter_map(|it| Some((it.status["brokerName"].as_str()?, it))).collect()
     }
 
+    /// The broker sets that nameservers and controllers name, with their clusters.
+    pub fn known_sets(&self) -> BTreeMap<String, String> {
+        let registered = self.servers.iter().flat_map(|it| items(&it.status["cluster"]["brokerAddrTable"]));
+        let controlled = self.servers.iter().flat_map(|it| items(&it.status["brokerSets"]));
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let named =
+            |set: &Value| Some((text(&set["brokerName"])?, text(&set["cluster"]).or(text(&set["clusterName"]))?));
+        registered.chain(controlled).filter_map(named).collect()
+    }
+
     /// The controller that decides about a broker set.
     pub fn leader_of(&self, set: &str) -> Option<&Server> {
         let leaders = self.all(Kind::Controller).filter(|it| it.status["isLeader"] == true);

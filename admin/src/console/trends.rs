@@ -33,6 +33,8 @@ pub(super) struct Point {
     fetched: f32,
     send_p99_ms: Option<f32>,
     lag_seconds: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    slowest_group: Option<String>,
     disk: f32,
 }
 
@@ -90,6 +92,7 @@ fn joined(replicas: Vec<(String, Vec<TrendSample>)>) -> Vec<Point> {
             fetched: all().map(|sample| sample.fetched_per_second).sum(),
             send_p99_ms: all().filter_map(|sample| sample.send_p99_ms).reduce(f32::max),
             lag_seconds: of_sets().map(|sample| sample.lag_seconds).try_fold(0, |most, lag| Some(lag?.max(most))),
+            slowest_group: of_sets().max_by_key(|sample| sample.lag_seconds).and_then(|it| it.slowest_group.clone()),
             disk: all().map(|sample| sample.disk_used_ratio).fold(0.0, f32::max),
         }
     };

@@ -71,24 +71,6 @@ pub fn seconds(millis: i64, zone: &TimeZone) -> String {
     }
 }
 
-/// Returns milliseconds since 1970. The text is `yyyy-MM-dd#HH:mm:ss:SSS` in this time zone, or a plain number.
-/// A number that is rather seconds, microseconds or a date gives `None`.
-pub fn parse_instant(text: &str, zone: &TimeZone) -> Option<i64> {
-    if let Ok(millis) = text.parse() {
-        return is_instant(millis).then_some(millis);
-    }
-    let (seconds, millis) = text.rsplit_once(':')?;
-    let at = jiff::civil::DateTime::strptime("%Y-%m-%d#%H:%M:%S", seconds).ok()?;
-    let millis: i64 = millis.parse().ok().filter(|it| (0..1000).contains(it))?;
-    Some(at.to_zoned(zone.clone()).ok()?.timestamp().as_millisecond() + millis)
-}
-
-/// Whether a number is a time between 2001 and 2286, or one that scripts write for the beginning or the end.
-fn is_instant(millis: i64) -> bool {
-    let is_end = millis == i64::MAX || millis > 1_000_000_000_000 && millis.to_string().bytes().all(|it| it == b'9');
-    is_end || matches!(millis, -1..=1 | 1_000_000_000_000..10_000_000_000_000)
-}
-
 /// Returns JSON as fastjson indents it: with tabs, without a blank after a colon, and with integer keys without quotes.
 pub fn pretty_json(value: &Value) -> String {
     let mut out = String::new();
@@ -162,19 +144,6 @@ mod tests {
         assert_eq!(instant(1_700_000_000_007, &TimeZone::UTC), "2023-11-14 22:13:20,007");
         assert_eq!(instant(0, &TimeZone::UTC), "");
         assert_eq!(digits(1_700_000_000_007, &TimeZone::UTC), "20231114221320007");
-        assert_eq!(parse_instant("2023-11-14#22:13:20:007", &TimeZone::UTC), Some(1_700_000_000_007));
-        assert_eq!(parse_instant("1700000000007", &TimeZone::UTC), Some(1_700_000_000_007));
-        assert_eq!(parse_instant("yesterday", &TimeZone::UTC), None);
-    }
-
-    #[test]
-    fn seconds_and_dates_are_not_taken_for_milliseconds() {
-        for text in ["20261225180000", "202612251800", "20261225", "1798223799", "1798223799000000", "3600", "-5"] {
-            assert_eq!(parse_instant(text, &TimeZone::UTC), None, "{text}");
-        }
-        for millis in [-1, 0, 1, 1_798_223_799_000, 99_999_999_999_999, i64::MAX] {
-            assert_eq!(parse_instant(&millis.to_string(), &TimeZone::UTC), Some(millis));
-        }
     }
 
     #[test]

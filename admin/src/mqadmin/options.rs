@@ -6,7 +6,7 @@
 //!
 //! RocketMQ's tool drops stray words and repeated options, and reads a mistyped `true` as `false`. These are refused.
 
-use super::java_text::parse_instant;
+use crate::instant;
 use crate::profile::Profile;
 use jiff::tz::TimeZone;
 use node::properties::nearest;
@@ -142,12 +142,11 @@ impl Given {
         text.parse().map(Some).map_err(ill_typed)
     }
 
-    /// Returns a time in milliseconds since 1970. It is given in them, or as a date in the zone of this machine.
+    /// Returns a time in milliseconds since 1970. One that names no zone is in that of this machine.
     pub fn time(&self, short: &'static str) -> Result<Option<i64>, UsageError> {
         let Some(text) = self.get(short) else { return Ok(None) };
-        let want = "yyyy-MM-dd#HH:mm:ss:SSS, or milliseconds since 1970 (13 digits, or 0)";
-        let ill_typed = || UsageError::IllTyped { option: short, value: text.to_owned(), want };
-        parse_instant(text, &TimeZone::system()).map(Some).ok_or_else(ill_typed)
+        let ill_typed = || UsageError::IllTyped { option: short, value: text.to_owned(), want: instant::FORMS };
+        instant::parse(text, &TimeZone::system()).map(Some).ok_or_else(ill_typed)
     }
 
     /// Returns the value of an [`Opt::boolean`].

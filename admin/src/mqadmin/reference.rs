@@ -39,6 +39,9 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
 - `createUser` and `updateUser` read the password from `--passwordFile FILE`, or with `-` from the standard input. One
   line end and a byte order mark are no part of it. Other users of the host can see a password in `-p`.
 - `createUser --allow Topic:orders,Group:billing` also gives the user `Pub` and `Sub` on these resources.
+- Each option that takes a time takes `now`, a time ago such as `-1h` or `-2d12h`, RFC 3339 such as
+  `2027-01-04T09:30:00Z`, `'2027-01-04 09:30'`, RocketMQ's `2027-01-04#09:30:00:000`, and milliseconds since 1970. So
+  does `mqbroker restore --until`. Without a zone it is this host's time, and UTC for `--at`.
 - After `updateUser -p NEW --keepOldPassword` both passwords work, until `updateUser --dropOldPassword` or a `-p`
   without the option. A third password replaces the oldest. `listUser` notes who has two. The option needs this release
   on all replicas, and with its controllers [format version](UPGRADING.md) 5. Otherwise it changes nothing.

@@ -30,6 +30,8 @@ pub enum Args {
     Send(SendArgs),
     /// Print the last messages of a topic, and those that follow
     Tail(TailArgs),
+    /// Say what has become of a message, from its send to each consumer group
+    Trace(brief::TraceArgs),
     /// Show brokers, topics and consumer groups
     Status(StatusArgs),
     /// Ask a server's health check, and exit with 0 if it passes
@@ -57,6 +59,7 @@ pub fn main() -> ExitCode {
             Args::Export(args) => done(block_on(brief::export(args))),
             Args::Send(args) => done(block_on(brief::send(args))),
             Args::Tail(args) => done(block_on(brief::tail(args))),
+            Args::Trace(args) => done(block_on(brief::trace(args))),
             Args::Status(args) => done(block_on(brief::status(args))),
             Args::Health(args) => done(block_on(brief::health(args))),
             Args::Demo(args) => block_on(demo::run(args)),

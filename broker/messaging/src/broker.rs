@@ -15,6 +15,7 @@ use crate::packs::Packs;
 use crate::produce::deduplication::answered::AnsweredRepeats;
 use crate::quotas::Quotas;
 use crate::quotas::copy_budget::LogLoad;
+use crate::trace::reads::RecentReads;
 use crate::waiting::pop::pops::HeldPops;
 use crate::waiting::state::Waiting;
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -77,6 +78,7 @@ pub struct Broker {
     pub(crate) filters_differ: tokio::sync::Notify,
     pub(crate) answered_repeats: Mutex<AnsweredRepeats>,
     pub(crate) skips: Mutex<RecentSkips>,
+    pub(crate) reads: RecentReads,
     /// As of the last look at the disks, the one that keeps most first.
     pub lagging_groups: ArcSwap<Vec<LaggingGroup>>,
     pub packs: Packs,
@@ -137,6 +139,7 @@ impl Broker {
             filters_differ: Default::default(),
             answered_repeats: Mutex::default(),
             skips: Mutex::default(),
+            reads: RecentReads::default(),
             lagging_groups: ArcSwap::default(),
             packs: Packs::default(),
             lite_topics: Mutex::default(),

@@ -1,5 +1,6 @@
 //! Counts the traffic: `statistics` for RocketMQ's tools, `metrics` for Prometheus.
 
+mod flows;
 pub(crate) mod metrics;
 pub(crate) mod statistics;
 

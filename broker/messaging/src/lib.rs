@@ -15,6 +15,7 @@
 //! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
 //!   stopped (S13).
 //! - `waiting` delivers messages that wait. `hand_over` passes its progress on in a planned change (S10).
+//! - `trace` tells what has become of a message.
 //! - `tasks` lists what runs without a request.
 //! - `settings` changes topics, groups and users, and deletes topics. The crate `catalog` owns all tables.
 //! - `clients` knows the connected producers and consumers, and their subscriptions.
@@ -44,6 +45,7 @@ mod promotion;
 mod quotas;
 pub mod settings;
 mod tasks;
+pub mod trace;
 pub mod waiting;
 
 pub use broker::{Broker, LONGEST_DISPATCH, Parts};

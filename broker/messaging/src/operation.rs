@@ -5,13 +5,15 @@ use crate::error::OperationError;
 use catalog::Leadership;
 use futures_util::TryFutureExt;
 use futures_util::future::BoxFuture;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use tokio::sync::Notify;
 
 /// The connection of a consumer.
 pub trait Caller: Send + Sync {
     fn id(&self) -> ConnectionId;
     fn address(&self) -> IpAddr;
+    /// The client as traces name it. Unlike `address`, a relay or the client itself may have chosen it.
+    fn client(&self) -> SocketAddr;
     /// Notified after each heartbeat of the client.
     fn heartbeat_received(&self) -> &Notify;
     /// Whether peers leave so much unread that only small answers are sent.

@@ -5,10 +5,12 @@ use messaging::Broker;
 use messaging::counters::labels;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels};
+use proto::body::FlowSample;
 use proto::light_queue;
 use proto::topic::{RETRY_PREFIX, is_brokers_group, is_system_group, split_key};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Most pairs of group and topic that get a sample. Clients may create many pairs, so only those furthest behind are
 /// shown.
@@ -25,6 +27,8 @@ struct Lag {
     /// The same for the messages that no consumer has got yet.
     ready: i64,
     ready_age_ms: i64,
+    /// The sum of the queues' ends.
+    written: i64,
 }
 
 impl Lag {
@@ -55,10 +59,25 @@ pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
     gauges.one("baton_consumer_lag_left_out", help, left_out as f64);
 }
 
-/// For each group that is at least a second behind, the age of the oldest message that it has not consumed.
-pub(super) fn seconds_by_group(broker: &Broker) -> BTreeMap<String, u32> {
+/// Notes how far each group and topic has come. Returns for each group that is at least a second behind the age of the
+/// oldest message that it has not consumed.
+pub(super) fn sample(broker: &Broker, at_ms: i64) -> BTreeMap<String, u32> {
+    let all: Vec<Lag> = all(broker).into_iter().filter(|lag| !is_system_group(&lag.group)).collect();
+    let flow = |Lag { group, topic, messages, written, .. }: &Lag| {
+        let is_offline = broker.clients.lock().count_members(group) == 0;
+        let sample = FlowSample { at_ms, written: *written, consumed: written - messages, is_offline };
+        ((group.clone(), topic.clone()), sample)
+    };
+    let of_topic = |topic: Arc<str>| {
+        let queues = broker.store.queues_with_messages(&topic).into_iter();
+        let written = queues.filter_map(|id| broker.store.queue_bounds(&topic, id)).map(|(_, end)| end).sum();
+        ((String::new(), topic.to_string()), FlowSample { at_ms, written, consumed: written, is_offline: false })
+    };
+    let topics = broker.store.topics_with_messages("").into_iter().filter(|it| !light_queue::is_light(it));
+    let flows = all.iter().map(flow).chain(topics.take(MOST).map(of_topic)).collect();
+    broker.statistics.flows.lock().add(flows);
     let mut groups = BTreeMap::new();
-    for lag in all(broker).into_iter().filter(|lag| lag.age_ms >= 1000 && !is_system_group(&lag.group)) {
+    for lag in all.into_iter().filter(|lag| lag.age_ms >= 1000) {
         let seconds: &mut u32 = groups.entry(lag.group).or_default();
         *seconds = u32::try_from(lag.age_ms / 1000).unwrap_or(u32::MAX).max(*seconds);
     }
@@ -77,21 +96,31 @@ fn all(broker: &Broker) -> Vec<Lag> {
         if light_queue::is_light(group) {
             continue;
         }
-        let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
-        for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
-            let age_ms = |offset| now - broker.time_not_after(topic, queue_id, offset).unwrap_or(now);
-            if at.lag() > 0 {
-                lag.messages += at.lag();
-                lag.age_ms = lag.age_ms.max(age_ms(at.consumer_offset));
-            }
-            if at.lag() > at.in_flight() {
-                lag.ready += at.lag() - at.in_flight();
-                lag.ready_age_ms = lag.ready_age_ms.max(age_ms(at.pull_offset));
-            }
-        }
-        all.push(lag);
+        all.push(of(broker, group, topic, now));
     }
     all
+}
+
+/// Of the oldest message that a group has not consumed in a topic.
+pub(crate) fn age_ms(broker: &Broker, group: &str, topic: &str) -> i64 {
+    of(broker, group, topic, wall_ms()).age_ms
+}
+
+fn of(broker: &Broker, group: &str, topic: &str, now: i64) -> Lag {
+    let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
+    for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
+        let age_ms = |offset| now - broker.time_not_after(topic, queue_id, offset).unwrap_or(now);
+        lag.written += at.broker_offset;
+        if at.lag() > 0 {
+            lag.messages += at.lag();
+            lag.age_ms = lag.age_ms.max(age_ms(at.consumer_offset));
+        }
+        if at.lag() > at.in_flight() {
+            lag.ready += at.lag() - at.in_flight();
+            lag.ready_age_ms = lag.ready_age_ms.max(age_ms(at.pull_offset));
+        }
+    }
+    lag
 }
 
 /// The `most` groups that are furthest behind, and how many are left out.

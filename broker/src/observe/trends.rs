@@ -53,7 +53,7 @@ async fn sample(server: Arc<Server>) {
         };
         let (broker, wants_lags) = (server.broker.clone(), reading.at >= next_lags);
         let look = move || {
-            let lags = wants_lags.then(|| lag::seconds_by_group(&broker));
+            let lags = wants_lags.then(|| lag::sample(&broker, at_ms));
             (disk_space::fullest(&broker.config).0.used_ratio(), lags)
         };
         let Ok((disk_used_ratio, lags)) = node::task::computing(look).await else { return };

@@ -209,6 +209,8 @@ pub(crate) fn of(code: i32) -> RequestRow {
 
         QUERY_MESSAGE => any(Connected(queries::by_key)),
         VIEW_MESSAGE_BY_ID => any(Later(queries::by_id)),
+        BATON_TRACE => master(Blocking(Queries, super::trace::of_message), READ),
+        BATON_GROUP_FLOW => master(Blocking(Statistics, super::trace::of_group), READ),
         CONSUME_MESSAGE_DIRECTLY => any(Connected(queries::consume_directly)),
         QUERY_CONSUME_QUEUE => any(Blocking(Queries, queues::entries)),
         GET_EARLIEST_MSG_STORETIME => any(Now(queues::earliest_time)),

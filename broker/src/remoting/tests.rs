@@ -41,6 +41,7 @@ pub(crate) mod settings;
 mod signatures;
 mod slips;
 mod timers;
+mod traces;
 mod traffic;
 mod transactions;
 mod undeleted_topics;

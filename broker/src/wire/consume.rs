@@ -24,15 +24,15 @@ use proto::header::*;
 use proto::json::from_request;
 use proto::pop::ReceiptHandle;
 use proto::remoting::{Frame, Language};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use store::{GetStatus, MessageBytes};
 use tokio::sync::Notify;
 
 const NO_MESSAGE: &str = "NO_MESSAGE_IN_QUEUE";
 
-/// A connection as the operations see it.
-struct Consumer(Arc<Connection>);
+/// A connection as the operations see it, and the client for which it asks.
+struct Consumer(Arc<Connection>, SocketAddr);
 
 impl Caller for Consumer {
     fn id(&self) -> ConnectionId {
@@ -41,6 +41,10 @@ impl Caller for Consumer {
 
     fn address(&self) -> IpAddr {
         self.0.source.ip()
+    }
+
+    fn client(&self) -> SocketAddr {
+        self.1
     }
 
     fn heartbeat_received(&self) -> &Notify {
@@ -64,7 +68,7 @@ impl Caller for Consumer {
 const _: () = assert!(consume::SMALL_READ <= node::remoting::SMALL / 2);
 
 pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
-    Arc::new(Consumer(connection.clone()))
+    Arc::new(Consumer(connection.clone(), connection.peer))
 }
 
 fn reply<T: 'static>(outcome: Outcome<T>, encode: fn(T) -> Frame) -> Handled {
@@ -125,7 +129,7 @@ fn remark(status: GetStatus) -> &'static str {
 /// POP_MESSAGE (200050), POP_LITE_MESSAGE (200070).
 pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let frame = &request.frame;
-    let caller = caller(request.connection());
+    let caller = Arc::new(Consumer(request.connection().clone(), request.born_host()));
     // The client writes this name into its receipt handles.
     check_set(&server.broker, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
     let pop = match frame.code {

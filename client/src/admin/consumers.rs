@@ -4,13 +4,14 @@ use super::{Admin, AdminError, Result, bad_header};
 use crate::consumer::PullOutcome;
 use crate::message::MessageView;
 use proto::body::{
-    ConsumerConnection, ConsumerRunningInfo, DelayOffsetTable, MessageQueue, ResetOffsetBody, SubscriptionGroupConfig,
+    ConsumerConnection, ConsumerRunningInfo, DelayOffsetTable, GroupFlow, MessageQueue, ResetOffsetBody,
+    SubscriptionGroupConfig,
 };
 use proto::code::{request, response};
 use proto::header::{
-    GetConsumerConnectionListRequest, GetConsumerRunningInfoRequest, GetSubscriptionGroupConfigRequest, OffsetResponse,
-    PullMessageRequest, PullMessageResponse, QueryConsumerOffsetRequest, ResetOffsetRequest,
-    UpdateConsumerOffsetRequest, pull_sys_flag,
+    GetConsumerConnectionListRequest, GetConsumerRunningInfoRequest, GetSubscriptionGroupConfigRequest,
+    GroupFlowRequest, OffsetResponse, PullMessageRequest, PullMessageResponse, QueryConsumerOffsetRequest,
+    ResetOffsetRequest, UpdateConsumerOffsetRequest, pull_sys_flag,
 };
 use proto::remoting::Frame;
 
@@ -104,6 +105,19 @@ impl Admin {
             commit_offset: offset,
         };
         self.succeed(broker, Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&header)).await.map(|_| ())
+    }
+
+    /// BATON_GROUP_FLOW (31081): returns how a group has moved through a topic in the last minutes. `None` if the
+    /// broker is RocketMQ's, or of an older Baton.
+    pub async fn group_flow(
+        &self,
+        broker: &str,
+        group: Option<&str>,
+        topic: Option<&str>,
+    ) -> Result<Option<GroupFlow>> {
+        let header = GroupFlowRequest { consumer_group: group.map(str::to_owned), topic: topic.map(str::to_owned) };
+        let request = Frame::request(request::BATON_GROUP_FLOW).with_header(&header);
+        unless(response::REQUEST_CODE_NOT_SUPPORTED, self.body(broker, request).await)
     }
 
     /// GET_ALL_DELAY_OFFSET (45): returns how far each delay level is delivered, by the level's number from 1.

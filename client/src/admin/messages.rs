@@ -3,11 +3,11 @@
 use super::{Admin, AdminError, Result, bad_header};
 use crate::message::{Message, MessageView};
 use crate::producer::{Prepared, ProducerOptions};
-use proto::body::{ConsumeMessageDirectlyResult, MessageQueue, TruncatedParts};
+use proto::body::{ConsumeMessageDirectlyResult, MessageQueue, Traces, TruncatedParts};
 use proto::code::{request, response};
 use proto::header::{
-    ConsumeMessageDirectlyRequest, QueryMessageRequest, TruncatedMessagesRequest, TruncatedMessagesResponse,
-    ViewMessageRequest,
+    ConsumeMessageDirectlyRequest, QueryMessageRequest, TraceRequest, TruncatedMessagesRequest,
+    TruncatedMessagesResponse, ViewMessageRequest,
 };
 use proto::remoting::Frame;
 
@@ -29,6 +29,11 @@ impl Admin {
             Err(error) if error.code() == Some(response::QUERY_NOT_FOUND) => Ok(Vec::new()),
             Err(error) => Err(error),
         }
+    }
+
+    /// BATON_TRACE (31080): returns what has become of the messages that the request names.
+    pub async fn trace(&self, broker: &str, header: &TraceRequest) -> Result<Traces> {
+        self.body(broker, Frame::request(request::BATON_TRACE).with_header(header)).await
     }
 
     /// VIEW_MESSAGE_BY_ID (33): returns the message at a physical offset of the broker's commit log.

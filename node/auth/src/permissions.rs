@@ -166,6 +166,8 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
         CHECK_CLIENT_CONFIG | GET_CLIENT_CONFIG | BATON_WATCH_ROLE | BATON_RELAY_HELLO => {}
 
         QUERY_MESSAGE => needs.topic("topic", READ),
+        BATON_TRACE => needs.topic("topic", READ),
+        BATON_GROUP_FLOW => needs.both("topic", "consumerGroup", GET),
         // Clients look up system topics for themselves, such as the template of new topics.
         GET_ROUTEINFO_BY_TOPIC if request.ext.get("topic").is_some_and(|it| needs.is_open(it)) => {}
         GET_ROUTEINFO_BY_TOPIC => needs.topic("topic", USE),

@@ -18,5 +18,8 @@ pub struct TrendSample {
     pub send_p99_ms: Option<f32>,
     /// The age of the oldest message that a group has not consumed: the group that was asked for, or else any.
     pub lag_seconds: Option<u32>,
+    /// The group with that lag. Only the newest sample of all groups has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slowest_group: Option<String>,
     pub disk_used_ratio: f32,
 }

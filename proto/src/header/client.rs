@@ -176,6 +176,17 @@ header! {
         group_sys_flag: Option<i32> = "groupSysFlag",
         forbidden_type: Option<i32> = "forbiddenType",
     }
+    /// BATON_TRACE (31080). With a `position` in the commit log the key does not count.
+    pub struct TraceRequest {
+        topic: String = "topic",
+        key: Option<String> = "key",
+        position: Option<i64> = "position",
+    }
+    /// BATON_GROUP_FLOW (31081). Without a topic it asks for all of the group's, and without a group for arrivals.
+    pub struct GroupFlowRequest {
+        consumer_group: Option<String> = "consumerGroup",
+        topic: Option<String> = "topic",
+    }
     /// QUERY_MESSAGE (12).
     pub struct QueryMessageRequest {
         topic: String = "topic",

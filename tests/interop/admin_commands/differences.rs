@@ -61,8 +61,9 @@ const DIFFERENCES: [Difference; 8] = [
             "printMsgByQueue",
             "consumeMessage",
         ],
-        why: "RocketMQ lists the checksum of the stored record among the message's properties",
-        mask: without_checksums,
+        why: "RocketMQ lists the checksum of the stored record among the message's properties, and takes its tracks \
+              from offsets and connections alone",
+        mask: |it| without_tracks(&without_checksums(it)),
     },
     Difference {
         of: &["electMaster"],
@@ -88,6 +89,14 @@ const VOLATILE: [(&[&str], Mask); 3] = [
         without_numbers,
     ),
 ];
+
+fn without_tracks(printed: &str) -> String {
+    let rest = |line| match str::contains(line, "MessageTrack [") {
+        true => line.rsplit(']').next().unwrap_or_default(),
+        false => line.trim_start_matches("WARN: No Consumer"),
+    };
+    printed.lines().map(rest).filter(|it| !it.is_empty()).flat_map(|it| [it, "\n"]).collect()
+}
 
 /// Compares outputs, and remembers which differences it has seen.
 #[derive(Default)]

@@ -56,6 +56,12 @@ public class RemotingDriver implements TransactionListener {
                 start(producer);
             }
             case "push" -> consumer(this::report).start();
+            case "moody" -> {
+                var consumer = consumer();
+                consumer.setMaxReconsumeTimes(1);
+                consumer.registerMessageListener((MessageListenerConcurrently) this::consumeMoodily);
+                consumer.start();
+            }
             case "orderly" -> {
                 var consumer = consumer();
                 consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
@@ -92,7 +98,7 @@ public class RemotingDriver implements TransactionListener {
         var consumer = new DefaultMQPushConsumer(get("group"));
         configure(consumer);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(get("topic"), "*");
+        consumer.subscribe(get("topic"), fields.getOrDefault("tag", "*"));
         return consumer;
     }
 
@@ -105,8 +111,19 @@ public class RemotingDriver implements TransactionListener {
         return consumer;
     }
 
+    ConsumeConcurrentlyStatus consumeMoodily(List<MessageExt> messages, ConsumeConcurrentlyContext context) {
+        var body = report(messages.get(0));
+        var seconds = Map.of("slow", 1, "held", 600).getOrDefault(body, 0);
+        new CompletableFuture<>().completeOnTimeout(null, seconds, TimeUnit.SECONDS).join();
+        context.setDelayLevelWhenNextConsume(body.equals("later") ? 18 : 1);
+        var fails = body.equals("bad") || body.equals("later");
+        return fails ? ConsumeConcurrentlyStatus.RECONSUME_LATER : ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+    }
+
     Message message() {
-        return new Message(get("topic"), get("body").getBytes(UTF_8));
+        var message = new Message(get("topic"), get("tag"), get("key"), get("body").getBytes(UTF_8));
+        if (has("level")) message.setDelayTimeLevel(Integer.parseInt(get("level")));
+        return message;
     }
 
     SendResult send(DefaultMQProducer producer) throws Exception {

@@ -11,7 +11,7 @@ use serde_json::json;
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 
-fn send(browser: &mut Browser, body: &str, key: &str) {
+pub(super) fn send(browser: &mut Browser, body: &str, key: &str) {
     browser.click("button", "Send a test message");
     for (name, text) in [("topic", "orders"), ("body", body), ("KEYS", key), ("TAGS", "<i>new</i>")] {
         browser.types(&format!("dialog [name={name}]"), text);

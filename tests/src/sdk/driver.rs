@@ -23,14 +23,16 @@
 //! | `do` | further fields | optional ones |
 //! |---|---|---|
 //! | `producer`, `transactional` | endpoints, topic, group | timeout, heartbeat |
-//! | `push`, `orderly`; in 5.5 also `pop`, `lite-pull`, `replier` | endpoints, topic, group | |
-//! | `send` | topic, body | async, group, transaction |
+//! | `push`, `orderly`, `moody`; in 5.5 also `pop`, `lite-pull`, `replier` | endpoints, topic, group | tag |
+//! | `send` | topic, body | async, group, transaction, tag, key, level |
 //! | in 5.5 `request`, whose answer is the reply | topic, body, timeout | |
 //!
 //! In 5.5 each client also takes `routes`, the time between two lookups of its routes, and `lookup`, their timeout.
 //!
 //! For each message that a client receives or is asked about, the program prints the client and a [`Delivery`]. A push
 //! consumer fails the body `bad`, and takes 10 s for `slow`. A check commits the bodies that begin with `good`.
+//! A `moody` consumer retries once. It fails `bad` for 1 s and `later` for 2 h, and takes 1 s for `slow` and 10 min for
+//! `held`.
 
 use super::{Feature, Library, Program, Sdk};
 use crate::TIMEOUT;

@@ -32,17 +32,23 @@ export class Chart {
     this.#kept = trends.map(point => ({ at: point.atMs, value: point[field] }));
   }
 
+  /** Takes the brokers' last minutes of a group or a topic. `value` gets a sample and the one before it. */
+  setFlow(samples, value) {
+    this.#kept = (samples ?? []).map((it, index) => ({ at: it.atMs, value: value(it, samples[index - 1]) }));
+  }
+
   /** Adds by how much named counters have grown in a second. One that is new or has restarted adds nothing. */
   addRate(at, counters) {
     const last = this.#counters;
     this.#counters = { at, values: new Map(counters) };
     if (!last || at <= last.at) return;
+    if (!counters.length) return this.add(at, null);
     const growth = counters.map(([name, value]) => Math.max(0, value - (last.values.get(name) ?? value)));
     this.add(at, growth.reduce((sum, it) => sum + it, 0) * 1000 / (at - last.at));
   }
 
-  /** `failovers` has their times. */
-  render(failovers, remark) {
+  /** `failovers` has their times. `caveat` says what the figure lacks. */
+  render(failovers, remark, caveat) {
     const all = [...this.#kept.filter(point => point.at < (this.#seen[0]?.at ?? Infinity)), ...this.#seen];
     const last = all.at(-1), shown = all.filter(point => point.at >= last.at - LONGEST_MS);
     const points = shown.filter(point => point.value != null), peak = Math.max(0, ...points.map(it => it.value));
@@ -64,6 +70,7 @@ export class Chart {
       h("h2", this.title),
       h("div.row", h("b.figure", this.format((pointed ?? last)?.value)),
         h("span.dim", pointed ? `at ${timeInSeconds(pointed.at)}` : remark ?? `peak ${this.format(peak)}`)),
+      caveat,
       h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", onpointermove: point, onpointerleave: point },
         h("path.area", { d: runs.map(run => `${line(run)}V100H${x(run[0])}Z`).join("") }),
         marks.length > 0 && h("path.failover", { d: marks.join("") }),

@@ -19,17 +19,19 @@ export const charts = {
 
 /** Null until the first answer. */
 export let cluster = null;
+export let slowestGroup = null;
 
 export async function loadCluster() {
   cluster = join(await call("cluster", { user: null }));
   const { atMs, brokers } = cluster;
   charts.sent.addRate(atMs, brokers.map(it => [it.address, it.putMessages]));
   charts.fetched.addRate(atMs, brokers.map(it => [it.address, it.gotMessages]));
-  if (brokers.length) charts.disk.add(atMs, Math.max(...brokers.map(it => it.diskUsedRatio ?? 0)));
+  charts.disk.add(atMs, brokers.length ? Math.max(...brokers.map(it => it.diskUsedRatio ?? 0)) : null);
 }
 
 export async function loadTrends() {
   const trends = await call("trends", { user: null });
+  slowestGroup = trends.at(-1)?.slowestGroup;
   const fields = { sent: "sent", fetched: "fetched", latency: "sendP99Ms", lag: "lagSeconds", disk: "disk" };
   Object.entries(fields).forEach(([chart, field]) => charts[chart].setTrend(trends, field));
 }
@@ -62,12 +64,15 @@ function join({ servers, ...rest }) {
       // The controllers compare heartbeats of different times, and the master knows it exactly.
       it.lagBytes = master?.slaves.find(slave => slave.brokerId === it.brokerId)?.lagBytes ?? it.lagBytes;
     }
-    set.problems = problems(set, master);
+    set.archive = master?.archive;
+    set.problems = problems(set, master, controllerTrouble(set, byAddress));
   }
   // The address at which the browser has reached a nameserver may be a second one of the same.
   const nameservers = servers.filter(it => it.kind === "nameserver");
   const named = nameservers.filter(it => brokers.some(broker => broker.nameservers?.includes(it.address)));
   const silent = servers.filter(it => it.kind === "controller" && !groups.length);
+  const proxyKey = it => `${it.host}:${it.grpcPort}`;
+  const proxies = unique(statuses("nameserver").flatMap(it => it.proxies ?? []), proxyKey);
   return {
     ...rest, brokers, sets,
     own: servers[0],
@@ -75,7 +80,10 @@ function join({ servers, ...rest }) {
     checksUsers: brokers.some(it => it.accessControl),
     events: groups.flatMap(it => it.events).sort((a, b) => a.atMs - b.atMs),
     nameservers: named.length ? named : nameservers,
-    proxies: unique(statuses("nameserver").flatMap(it => it.proxies ?? []), it => `${it.host}:${it.grpcPort}`),
+    proxies,
+    goneProxies: unique(statuses("nameserver").flatMap(it => it.goneProxies ?? []), proxyKey)
+      .filter(gone => !proxies.some(it => proxyKey(it) === proxyKey(gone))),
+    leftOut: sets.filter(set => !brokers.some(it => it.brokerName === set.brokerName)).map(it => it.brokerName),
     proxyCount: Math.max(0, ...statuses("nameserver").map(it => it.proxyCount ?? 0)),
     controllers: [
       ...groups.flatMap(it => controllers(it, byAddress)),
@@ -102,9 +110,10 @@ function withoutControllers({ brokerName, cluster, brokerAddrs }, brokers) {
 }
 
 function controllers(group, byAddress) {
+  const isMute = address => Boolean(byAddress.get(address)?.error);
   const state = (id, address) => {
     const follower = group.followers[id];
-    if (id === group.leaderId) return ["good", "leader"];
+    if (id === group.leaderId) return isMute(address) ? ["warn", "leader, no answer"] : ["good", "leader"];
     const isSilent = follower ? !follower.heard : !byAddress.get(address)?.status;
     if (group.observers?.includes(id)) return isSilent ? ["warn", "observer, not heard"] : ["info", "observer"];
     if (isSilent) return ["bad", "not heard"];
@@ -116,8 +125,21 @@ function controllers(group, byAddress) {
   }));
 }
 
+/** Why no controller could replace the set's master now, if that is so. */
+function controllerTrouble({ group, replicas }, byAddress) {
+  const effect = "A master that fails now is not replaced.";
+  if (!group) {
+    const named = replicas.flatMap(it => Object.values(it.server?.status?.controllers ?? {}));
+    return named.length > 0 && !named.some(it => byAddress.get(it)?.status) && `No controller answers. ${effect}`;
+  }
+  const voters = Object.entries(group.peers).filter(([id]) => !group.observers?.includes(id));
+  const heard = voters.filter(([id, address]) => byAddress.get(address)?.status || group.followers[id]?.heard).length;
+  if (heard * 2 <= voters.length) return `Only ${heard} of ${voters.length} controllers answer. ${effect}`;
+  return !group.leaderId && `The controllers have no leader. ${effect}`;
+}
+
 /** Pairs of tone and text, worst first. `master` is the master's own status. */
-function problems(set, master) {
+function problems(set, master, ofControllers) {
   const some = (text, test) => {
     const ids = set.replicas.filter(test).map(it => it.brokerId);
     return ids.length && `${text}: replica ${ids.join(", ")}.`;
@@ -130,6 +152,7 @@ function problems(set, master) {
     set.electionsWaitMs && `The master changed too often: elections wait for another ${span(set.electionsWaitMs)}.`,
   ];
   const warnings = [
+    ofControllers,
     some("Not heard", it => !it.alive),
     some("Not in sync", it => it.alive && !set.syncStateSet.includes(it.brokerId)),
     some("Disk stalled", it => it.diskStalledMs != null),

@@ -27,6 +27,7 @@ export function dialog(title, content, action, submit) {
         reload();
       }
     } catch (error) {
+      if (error.isUncertain) update(confirm, `${action} once more`);
       if (element.open) failure.append(notice("bad", error.message));
       else toast(error.message);
     }
@@ -51,10 +52,13 @@ export function sendDialog(name) {
     h("div.row",
       field("Key (optional)", h("input", { name: "KEYS" })),
       field("Tag (optional)", h("input", { name: "TAGS" }))),
-    h("p.dim", "The topic's consumers get it like any other message."),
+    h("p.dim", "A space separates keys. The topic's consumers get this like any other message."),
   ], "Send", async ({ topic, body, ...optional }) => {
     const properties = Object.fromEntries(Object.entries(optional).filter(it => it[1]));
-    const { id } = await change("send", { topic: topic.trim(), body, properties });
+    const { id } = await change("send", { topic: topic.trim(), body, properties }).catch(error => {
+      if (error.isUncertain) error.message = "No answer has come, so the message may be stored. Look for it first.";
+      throw error;
+    });
     location.hash = href("topic", { name: topic.trim() });
     return `Sent, with id ${id}`;
   });

@@ -50,6 +50,12 @@ export function href(view, parameters = {}) {
   return `#${view}${query && "?"}${query}`;
 }
 
+/** Puts the state of a view into the address, without a new entry in the history. */
+export function remember(changes) {
+  const [view, query] = location.hash.slice(1).split("?");
+  history.replaceState(null, "", href(view, { ...Object.fromEntries(new URLSearchParams(query)), ...changes }));
+}
+
 export const link = (view, name, text = name) => h("a", { href: href(view, { name }) }, text);
 export const button = (text, onclick, kind = "") => h(`button.${kind}`, { type: "button", onclick }, text);
 export const badge = (tone, text) => h(`span.badge.${tone}`, text);
@@ -57,6 +63,9 @@ export const field = (text, control) => h("label.field", h("span", text), contro
 /** Text in which `backticks` mark code, as in the servers' errors. */
 export const prose = text => text.split("`").map((it, index) => (index % 2 ? h("code", it) : it));
 export const notice = (tone, text) => h(`p.notice.${tone}`, { role: tone === "bad" && "alert" }, prose(text));
+/** Stands beside a figure that lacks the broker sets which the server has named as `leftOut`. */
+export const without = answer => answer?.leftOut?.length > 0
+  && h("span.badge.warn.without", `without ${answer.leftOut.join(", ")}`);
 export const empty = (title, text, action) => h("div.empty", h("b", title), h("p", prose(text)), action);
 export const card = (title, ...content) => h("section.card", h("h2", title), content);
 export const heading = (title, ...actions) => h("div.heading", h("h1", title), h("div.row", actions));

@@ -2,6 +2,8 @@
 
 const UNKNOWN = "–";
 
+export const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 export const count = number => (number == null ? UNKNOWN : Math.round(number).toLocaleString("en"));
 export const counted = (number, thing) => `${count(number)} ${thing}${number === 1 ? "" : "s"}`;
 export const rate = number => (number > 0 && number < 10 ? number.toFixed(1) : count(number));

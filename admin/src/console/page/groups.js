@@ -4,8 +4,8 @@ import { call } from "./api.js";
 import { Chart } from "./chart.js";
 import { cluster, failovers } from "./cluster.js";
 import { resetDialog } from "./dialogs.js";
-import { badge, button, card, empty, form, h, heading, link, notice, prose, redraw, table } from "./dom.js";
-import { ago, count, counted, rate, seconds, timeInSeconds } from "./format.js";
+import { badge, button, card, empty, form, h, heading, link, notice, prose, redraw, table, without } from "./dom.js";
+import { ago, count, counted, rate, seconds, timeInSeconds, zone } from "./format.js";
 import { listing } from "./listing.js";
 import { DEAD_LETTERS } from "./messages.js";
 
@@ -21,38 +21,46 @@ export const groups = parameters => listing(parameters, {
   none: () => empty("No consumer groups yet", "Start a consumer, or create a group with `mqadmin updateSubGroup`."),
   columns: [
     ...GROUP_COLUMNS,
+    ["Lag", it => seconds(it.lagMs == null ? null : Math.floor(it.lagMs / 1000)), "number"],
     ["Out per second", it => rate(it.rate), "number.wide"],
     ["Dead letters", ({ name, deadLetters }) =>
       (deadLetters ? link("topic", DEAD_LETTERS + name, count(deadLetters)) : count(deadLetters)), "number.wide"],
   ],
 });
 
+/** A diagnosis asks the consumers themselves, so it is not repeated with each refresh. */
+const DIAGNOSIS_PERIOD_MS = 10000;
+
 const isRetry = topic => topic.name.startsWith("%RETRY%");
 
 export function group({ name = "" }) {
   const chart = new Chart("Backlog", count, "info"), lag = new Chart("Lag", seconds, "warn");
-  let diagnosis = null;
+  let diagnosis = null, situation = null;
 
-  // It asks the consumers themselves, so it is not repeated with each refresh.
-  async function explain({ topic }) {
-    const asked = diagnosis = { topic }, zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  /** `shown` stays until the answer is there. */
+  async function explain({ topic }, shown) {
+    const asked = diagnosis = { ...shown, topic, situation, isPending: true };
     redraw();
     const answer = await call("explain", { group: name, topic, zone }).catch(error => ({ error }));
-    Object.assign(asked, answer, { at: Date.now() });
+    Object.assign(asked, { reasons: null, error: null }, answer, { at: Date.now(), isPending: false });
     redraw();
   }
 
   async function load() {
     const details = await call("group", { group: name });
     chart.add(Date.now(), details.backlog);
+    chart.setFlow(details.flow, it => it.written - it.consumed);
     lag.setTrend(details.trends ?? [], "lagSeconds");
     const [worst] = details.topics.filter(it => !isRetry(it)).sort((a, b) => b.backlog - a.backlog);
+    situation = `${details.consumers} ${details.backlog > 0} ${details.leftOut}`;
     if (worst && !diagnosis) explain({ topic: worst.name });
+    else if (diagnosis?.situation !== situation && diagnosis?.at) explain(diagnosis);
+    else if (!diagnosis?.isPending && Date.now() - diagnosis?.at > DIAGNOSIS_PERIOD_MS) explain(diagnosis, diagnosis);
     return details;
   }
 
-  const explanation = ({ topic, reasons, error, at }) => card(
-    ["Diagnosis", at && h("small", `at ${timeInSeconds(at)}`)],
+  const explanation = ({ topic, reasons, error, at, leftOut }) => card(
+    ["Diagnosis", at && h("small", `at ${timeInSeconds(at)}`), without({ leftOut })],
     h("div", reasons?.map(([what, cure]) => h("p", h("b", prose(what)), h("br"), prose(cure))),
       error && notice("bad", error.message),
       !at && h("p.dim", topic ? "Asking brokers and consumers…" : "Name a topic that this group should read.")),
@@ -66,15 +74,15 @@ export function group({ name = "" }) {
       h("div.stack", explanation(diagnosis ?? {}),
         details.topics.length > 0 && subscriptions(name, details, explain),
         details.offsets.length > 0 && queues(details)),
-      h("div.stack", chart.render(failovers()), lag.render(failovers()), deadLetters(name, details),
-        consumers(details))),
+      h("div.stack", [chart, lag].map(it => it.render(failovers(), null, without(details))),
+        deadLetters(name, details), consumers(details))),
   ];
   return { title: name, load, render };
 }
 
-function subscriptions(group, { topics }, explain) {
+function subscriptions(group, { topics, leftOut }, explain) {
   const reset = topic => button("Reset offset", () => resetDialog(group, topic, () => explain({ topic })));
-  return card("Topics", table([
+  return card(["Topics", without({ leftOut })], table([
     ["Topic", it => link("topic", it.name), "name"],
     ["Filter", it => h("span.mono", it.filter ?? "–"), "name.wide"],
     ["Backlog", it => count(it.backlog), "number"],
@@ -92,8 +100,8 @@ function queues({ offsets }) {
   ], offsets)));
 }
 
-function deadLetters(group, { deadLetters, retries }) {
-  return card("Dead letters",
+function deadLetters(group, { deadLetters, retries, leftOut }) {
+  return card(["Dead letters", without({ leftOut })],
     deadLetters !== 0
       && h("p", link("topic", DEAD_LETTERS + group, deadLetters ? counted(deadLetters, "dead letter") : "Not counted")),
     h("p.dim", deadLetters === 0 && "None. ",

@@ -1,7 +1,7 @@
 // A view that lists topics or groups. The server filters them, and returns one page.
 
 import { call } from "./api.js";
-import { empty, h, heading, href, link, reload, table } from "./dom.js";
+import { empty, h, heading, href, link, reload, table, without } from "./dom.js";
 import { count, counted } from "./format.js";
 
 const TYPING_PAUSE_MS = 150;
@@ -37,7 +37,7 @@ export function listing(parameters, { thing, title, columns, action, none }) {
         type: "checkbox", checked: query.withBuiltIn, oninput: ({ target }) => choose({ withBuiltIn: target.checked }),
       }), `Built-in ${thing}s`),
       list && pager(list)),
-    list && h("section.card", list.total ? table(columns, list.rows) : nothing()),
+    list && h("section.card", without(list), list.total ? table(columns, list.rows) : nothing()),
     error?.status === 403 && h("section.card", empty(`You may not list ${thing}s`,
       "Type the whole name of one for which you have rights.",
       query.filter && link(thing, query.filter, `Open ${query.filter}`))),

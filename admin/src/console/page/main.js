@@ -2,17 +2,20 @@
 //
 // A view is `{ title, load, render }`. `render` gets what `load` has returned last, and its error.
 
-import { call, session } from "./api.js";
+import { SILENCE, call, isAlive, session } from "./api.js";
 import { cluster, loadCluster, loadTrends } from "./cluster.js";
 import { button, field, form, h, href, notice, redraw, update } from "./dom.js";
 import { timeInSeconds } from "./format.js";
 import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
 import { topic, topics } from "./topics.js";
+import { trace } from "./trace.js";
 
 const CLUSTER_PERIOD_MS = 1000, VIEW_PERIOD_MS = 2500, TRENDS_PERIOD_MS = 5000;
-const VIEWS = new Map(Object.entries({ overview, topics, topic, groups, group }));
-const TABS = { overview: "Overview", topics: "Topics", groups: "Groups" };
+/** After so long without an answer the page looks whether its server is alive. */
+const SLOW_MS = 300;
+const VIEWS = new Map(Object.entries({ overview, topics, topic, groups, group, trace }));
+const TABS = { overview: "Overview", topics: "Topics", groups: "Groups", trace: "Trace" };
 
 const main = document.querySelector("main");
 let view, silence = null;
@@ -40,7 +43,16 @@ async function loadView() {
 }
 
 async function refreshCluster() {
+  let isWaiting = true;
+  async function watch() {
+    if (!isWaiting) return;
+    if (await isAlive()) return setTimeout(watch, CLUSTER_PERIOD_MS);
+    if (isWaiting) silence = SILENCE;
+    draw();
+  }
+  setTimeout(watch, SLOW_MS);
   silence = await loadCluster().then(() => null, error => error.message);
+  isWaiting = false;
   if (!view.loads) loadView();
   draw();
 }
@@ -50,7 +62,9 @@ function draw() {
   const failure = silence ? silence + (cluster ? ` What you see is from ${timeInSeconds(cluster.atMs)}.` : "")
     : view.error?.message;
   update(main, [
-    failure && notice("bad", failure),
+    failure && h("div.alarm", notice("bad", failure)),
+    view.data?.leftOut?.length > 0
+      && notice("warn", `Broker sets that cannot be reached are left out: ${view.data.leftOut.join(", ")}.`),
     cluster && (needsUser() ? signInForm() : view.render(view.data, view.error)),
     !failure && (!cluster || (view.isLoading && !view.data)) && h("p.dim.loading", "Loading…"),
   ]);

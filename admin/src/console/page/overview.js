@@ -1,9 +1,9 @@
 // The first view: traffic, broker sets, nameservers, controllers, proxies and the timeline. It needs no user.
 
-import { charts, cluster, failovers } from "./cluster.js";
+import { charts, cluster, failovers, slowestGroup } from "./cluster.js";
 import { sendDialog, statusDialog, switchoverDialog } from "./dialogs.js";
-import { badge, button, card, empty, h, heading, notice, redraw, table } from "./dom.js";
-import { bytes, counted, percent, span } from "./format.js";
+import { badge, button, card, empty, h, heading, link, notice, redraw, remember, table, without } from "./dom.js";
+import { bytes, counted, percent, span, timeInSeconds } from "./format.js";
 import { timeline } from "./timeline.js";
 
 const SETS_SHOWN = 30;
@@ -14,10 +14,17 @@ const logSize = broker => broker.maxOffset - Math.max(0, broker.minOffset);
 const toneOf = set => set.problems[0]?.[0] ?? "good";
 const rankOf = set => Object.keys(HEALTH).indexOf(toneOf(set));
 
-export function overview() {
-  const state = { filter: "", onlyProblems: false, limit: SETS_SHOWN };
+/** Bytes in each set's log. A set of which no replica answers is not known. */
+function logSizes() {
+  const replicas = set => cluster.brokers.filter(it => it.brokerName === set.brokerName);
+  return cluster.sets.map(replicas).filter(it => it.length).map(it => Math.max(...it.map(logSize)));
+}
+
+export function overview({ filter = "", onlyProblems }) {
+  const state = { filter, onlyProblems: Boolean(onlyProblems), limit: SETS_SHOWN };
   const choose = changes => {
     Object.assign(state, changes);
+    remember({ filter: state.filter, onlyProblems: state.onlyProblems });
     redraw();
   };
   const matches = set => (!state.onlyProblems || set.problems.length)
@@ -25,32 +32,36 @@ export function overview() {
       .some(it => it.toLowerCase().includes(state.filter));
   const filters = () => h("div.row",
     h("input", {
-      type: "search", placeholder: "Filter by set, cluster or address", "aria-label": "Filter broker sets",
+      type: "search", value: filter,
+      placeholder: "Filter by set, cluster or address", "aria-label": "Filter broker sets",
       oninput: ({ target }) => choose({ filter: target.value.trim().toLowerCase() }),
     }),
-    h("label", h("input", { type: "checkbox", oninput: it => choose({ onlyProblems: it.target.checked }) }),
-      "Only problems"));
+    h("label", h("input", {
+      type: "checkbox", checked: state.onlyProblems, oninput: it => choose({ onlyProblems: it.target.checked }),
+    }), "Only problems"));
 
   function render() {
     const sets = cluster.sets.filter(matches), names = new Set(sets.map(it => it.brokerName));
     sets.sort((a, b) => rankOf(a) - rankOf(b) || a.brokerName.localeCompare(b.brokerName, "en", { numeric: true }));
     const masters = cluster.brokers.filter(it => it.role === "master");
-    const stored = masters.reduce((sum, it) => sum + logSize(it), 0);
+    const sizes = logSizes(), stored = sizes.reduce((sum, it) => sum + it, 0);
     return [
       heading("Overview", summary()),
-      h("div.tiles", [charts.sent, charts.fetched, charts.latency, charts.lag].map(chart => chart.render(failovers())),
-        charts.disk.render([], `${bytes(stored)} of messages`)),
+      h("div.tiles",
+        [charts.sent, charts.fetched, charts.latency].map(chart => chart.render(failovers(), null, without(cluster))),
+        charts.lag.render(failovers(), slowestGroup && link("group", slowestGroup), without(cluster)),
+        charts.disk.render([], sizes.length ? `${bytes(stored)} of messages` : "size not known", without(cluster))),
       h("div.columns",
         h("div.stack",
-          masters.length > 0 && !stored && firstMessage(),
-          cluster.sets.length > 1 && filters(),
+          masters.length > 0 && !stored && !cluster.leftOut.length && firstMessage(),
+          (cluster.sets.length > 1 || filter || onlyProblems) && filters(),
           sets.slice(0, state.limit).map(brokerSet),
           sets.length > state.limit && button("Show more", () => choose({ limit: state.limit + SETS_SHOWN })),
           !sets.length && h("section.card", cluster.sets.length
             ? empty("No broker set matches", "Change the filter to see the others.")
             : empty("No broker is registered", "Start `mqbroker` with this server's address, and it appears here.")),
           h("div.tiles", nameservers(), controllers()),
-          cluster.proxies.length > 0 && proxies()),
+          cluster.proxies.length + cluster.goneProxies.length > 0 && proxies()),
         cluster.events.length > 0 && timeline(cluster.events.filter(it => names.has(it.brokerName)))),
     ];
   }
@@ -63,6 +74,7 @@ function summary() {
   const alive = `${replicas.filter(it => it.alive).length} of ${counted(replicas.length, "replica")} alive`;
   return [
     refusing > 0 && badge("bad", `${counted(refusing, "set")} without writes`),
+    cluster.goneProxies.length > 0 && badge("warn", "a proxy is gone"),
     h("span.dim", `${counted(sets.length, "broker set")} · ${alive}`),
   ];
 }
@@ -88,6 +100,8 @@ function brokerSet(set) {
         && button("Switch master", () => switchoverDialog(set, successors), "end")),
     h("p.dim", `Cluster ${set.clusterName}`, set.group && ` · master epoch ${set.masterEpoch}`
       + ` · SyncStateSet {${set.syncStateSet.join(", ")}} · minimum in sync ${set.minInSyncReplicas}`),
+    set.archive?.newestMs
+      && h("p.dim", `Archive ${set.archive.location} · can restore up to ${timeInSeconds(set.archive.newestMs)}`),
     h("div", set.problems.map(it => notice(...it))),
     table([
       ["Replica", it => [h("b.id", it.brokerId), badge(...role(it))]],
@@ -143,14 +157,14 @@ function controllers() {
 
 function proxies() {
   const unlisted = cluster.proxyCount - cluster.proxies.length;
-  const state = proxy => proxy.problems.length
+  const state = proxy => cluster.goneProxies.includes(proxy) ? badge("warn", "gone") : proxy.problems.length
     ? [badge("bad", "trouble"), proxy.problems.map(problem => h("small", problem))] : badge("good", "serving");
   const ports = proxy => [proxy.remotingPort, proxy.grpcPort].filter(Boolean).join(", ");
   return card("Proxies",
     table([
       ["Host", proxy => [h("span.mono", proxy.host), h("small", `ports ${ports(proxy)}`)]],
       ["State", state, "name"],
-      ["Connections", proxy => proxy.connections, "number"],
-    ], cluster.proxies, proxy => ({ "data-proxy": proxy.host })),
+      ["Connections", proxy => (cluster.goneProxies.includes(proxy) ? "–" : proxy.connections), "number"],
+    ], [...cluster.goneProxies, ...cluster.proxies], proxy => ({ "data-proxy": proxy.host })),
     unlisted > 0 && h("p.dim", `${unlisted} more are not listed. Those with problems come first.`));
 }

@@ -4,7 +4,7 @@ import { call } from "./api.js";
 import { Chart } from "./chart.js";
 import { cluster, failovers } from "./cluster.js";
 import { sendDialog } from "./dialogs.js";
-import { button, card, empty, facts, h, heading, link, table } from "./dom.js";
+import { button, card, empty, facts, h, heading, link, table, without } from "./dom.js";
 import { ago, count, rate } from "./format.js";
 import { GROUP_COLUMNS } from "./groups.js";
 import { listing } from "./listing.js";
@@ -34,6 +34,7 @@ export function topic(parameters) {
 
   async function load() {
     const details = await call("topic", { topic: name });
+    chart.setFlow(details.flow, (it, last) => last && (it.written - last.written) * 1000 / (it.atMs - last.atMs));
     chart.addRate(Date.now(), [[details.queues, details.written]]);
     await list.follow(details.written);
     return details;
@@ -43,9 +44,9 @@ export function topic(parameters) {
     group ? heading([link("group", group), "Dead letters"])
       : heading([link("topics", "", "Topics"), name], sendButton(name)),
     details && h("div.columns",
-      list.render(details.messages),
+      list.render(details),
       h("div.stack",
-        chart.render(failovers()), !group && readers(details.groups), queues(details),
+        chart.render(failovers(), null, without(details)), !group && readers(details), queues(details),
         details.settings.map(settings))),
   ];
   return { title: name, load, render };
@@ -53,8 +54,9 @@ export function topic(parameters) {
 
 const ofTotal = (shown, total) => shown < total && h("p.dim", `The first ${shown} of ${count(total)}.`);
 
-function readers({ rows, total }) {
-  return card("Consumer groups",
+function readers(details) {
+  const { rows, total } = details.groups;
+  return card(["Consumer groups", without(details)],
     total ? table(GROUP_COLUMNS, rows) : h("p.dim", "Nobody has consumed this topic yet."),
     ofTotal(rows.length, total));
 }

@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(error("-t T -i 1"), "Please set the brokerName before queueId!");
         assert_eq!(error("-t T -b b -o 1"), "Please set queueId before offset!");
         assert_eq!(error("-t T -s 1700000000001"), "Please set the beginTimestamp before now!");
-        assert!(error("-t T -e soon").starts_with("option -e is `soon`: want yyyy-MM-dd#HH:mm:ss:SSS, or milli"));
+        assert!(error("-t T -e soon").starts_with("option -e is `soon`: want `now`, a time ago such as -1h"));
         assert!(error("-t T -s 1 -e 0").starts_with("Please make sure that the beginTimestamp is less"));
     }
 

@@ -14,7 +14,7 @@ use client::{Admin, MessageQueue};
 use futures_util::future::join_all;
 use jiff::tz::TimeZone;
 use proto::MASTER_ID;
-use proto::body::{BrokerData, TopicRouteData};
+use proto::body::{BrokerData, GroupFlow, TopicRouteData};
 use proto::code::{request, response};
 use proto::light_queue;
 use proto::pop::{self, RetryVersion};
@@ -52,6 +52,7 @@ pub(super) const EXPLAIN: Command = Command {
             request::QUERY_CONSUMER_OFFSET,
             request::GET_ALL_DELAY_OFFSET,
             request::GET_BROKER_RUNTIME_INFO,
+            request::BATON_GROUP_FLOW,
         ],
         &explain,
     ),
@@ -79,6 +80,7 @@ async fn facts(admin: &Admin, group: &str, topic: &str, note: fn(&str)) -> anyho
     };
     let now_ms = node::clock::wall_ms();
     let mut facts = Facts { now_ms, group: group.to_owned(), topic: topic.to_owned(), ..Facts::default() };
+    let mut flow = GroupFlow::default();
     for set in &route.broker_datas {
         let Some(address) = any_address(set) else { continue };
         look_at(admin, &mut facts, &set.broker_name, address, note)
@@ -86,8 +88,9 @@ async fn facts(admin: &Admin, group: &str, topic: &str, note: fn(&str)) -> anyho
             .with_context(|| format!("broker set {}", set.broker_name))?;
         let waits_for_replica = waits_for_replica(admin, address).await;
         facts.sets.push(Set { waits_for_replica, ..set_of(set, &route, address) });
+        flow = flow.joined(admin.group_flow(address, Some(group), Some(topic)).await?.unwrap_or_default());
     }
-    Ok(facts)
+    Ok(Facts { flow: flow.samples, ..facts })
 }
 
 async fn no_topic(admin: &Admin, topic: &str) -> String {
@@ -171,8 +174,14 @@ async fn look_at_queues(admin: &Admin, facts: &mut Facts, address: &str) -> anyh
     let (group, topic) = (&facts.group, &facts.topic);
     let progress = admin.consume_stats(address, group, Some(topic)).await?.offset_table;
     let progress: BTreeMap<MessageQueue, i64> = progress.into_iter().map(|(it, at)| (it, at.consumer_offset)).collect();
+    let subscription = facts.connection.as_ref().and_then(|it| it.subscription_table.get(topic));
+    let has_tags = subscription.is_some_and(|it| !it.tags_set.is_empty());
     for (queue, at) in admin.topic_stats(address, topic).await?.offset_table {
-        let tags = if facts.queues.len() < MOST { tags(admin, address, &queue, at.max_offset).await? } else { vec![] };
+        let tags = if has_tags && facts.queues.len() < MOST {
+            tags(admin, address, &queue, at.max_offset).await?
+        } else {
+            vec![]
+        };
         let committed = match progress.get(&queue) {
             Some(offset) => Some(*offset),
             // Brokers leave out a topic that the connected consumers do not subscribe to.

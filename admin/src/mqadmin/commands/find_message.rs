@@ -13,9 +13,9 @@ use super::survey::or_empty;
 use anyhow::{Context as _, bail, ensure};
 use client::{Admin, AdminError, Message, MessageQueue, MessageView, Subscription};
 use jiff::tz::TimeZone;
-use proto::body::BrokerData;
+use proto::body::{BrokerData, Traces};
 use proto::code::{request, response};
-use proto::header::QueryMessageRequest;
+use proto::header::{QueryMessageRequest, TraceRequest};
 use proto::light_queue;
 use proto::message::parse_offset_message_id;
 use proto::properties::{KEY_SEPARATOR, OF_DELIVERY};
@@ -48,6 +48,7 @@ pub(super) const BY_ID: Command = Command {
         &[
             request::VIEW_MESSAGE_BY_ID,
             request::QUERY_MESSAGE,
+            request::BATON_TRACE,
             request::QUERY_TOPIC_CONSUME_BY_WHO,
             request::GET_CONSUMER_CONNECTION_LIST,
             request::GET_CONSUME_STATS,
@@ -91,6 +92,7 @@ pub(super) const BY_UNIQUE_KEY: Command = Command {
     action: Action::of(
         &[
             request::QUERY_MESSAGE,
+            request::BATON_TRACE,
             request::QUERY_TOPIC_CONSUME_BY_WHO,
             request::GET_CONSUMER_CONNECTION_LIST,
             request::GET_CONSUME_STATS,
@@ -116,6 +118,7 @@ pub(super) const BY_OFFSET: Command = Command {
             request::GET_MIN_OFFSET,
             request::GET_MAX_OFFSET,
             request::PULL_MESSAGE,
+            request::BATON_TRACE,
             request::QUERY_TOPIC_CONSUME_BY_WHO,
             request::GET_CONSUMER_CONNECTION_LIST,
             request::GET_CONSUME_STATS,
@@ -179,7 +182,7 @@ async fn by_key(context: &Context, given: &Given) -> anyhow::Result<()> {
     if found.is_empty() {
         bail!(
             "no message of topic {topic} has the key {key} in this time; keys are case-sensitive, and messages expire. \
-             Delayed and uncommitted ones are found when they are delivered. \
+             `baton trace` also finds delayed, uncommitted and rolled back ones. \
              For a message's id use queryMsgByUniqueKey"
         );
     }
@@ -366,6 +369,13 @@ impl<'a> Finder<'a> {
     /// What each group that consumes the topic has done with the message.
     async fn tracks(&self, message: &MessageView) -> anyhow::Result<Vec<Track>> {
         let (admin, address) = (self.admin, self.address(message)?);
+        let (topic, position) = (message.topic.clone(), Some(message.physical_offset));
+        if let Ok(Traces { messages, .. }) = admin.trace(address, &TraceRequest { topic, key: None, position }).await
+            && let Some(trace) = messages.first()
+        {
+            return Ok(trace.groups.iter().map(|it| Track::traced(it, &TimeZone::system())).collect());
+        }
+        // RocketMQ's brokers, and those without an index, tell only the groups' offsets.
         let mut tracks = Vec::new();
         for group in admin.topic_consumed_by(address, &message.topic).await?.group_list {
             let track = async {

@@ -4,7 +4,6 @@
 use super::{CONTROLLER, stale};
 use crate::mqadmin::Context;
 use crate::mqadmin::command::{Action, Command};
-use crate::mqadmin::java_text::parse_instant;
 use crate::mqadmin::options::{Given, Opt, UsageError};
 use crate::mqadmin::table::Page;
 use futures_util::future::join_all;
@@ -113,14 +112,10 @@ fn utc(millis: i64) -> String {
     }
 }
 
-/// Returns milliseconds since 1970. The text may be `2026-11-21 12:03`, with seconds, fractions or a time zone
-/// (`12:03+08:00`), RocketMQ's `2026-11-21#12:03:00:000`, or a number of milliseconds.
+/// Returns milliseconds since 1970. A time that names no zone is in UTC, as those that `history` prints.
 fn instant(text: &str) -> Result<i64, UsageError> {
-    let civil = || Some(text.parse::<jiff::civil::DateTime>().ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp());
-    let known = text.parse::<Timestamp>().ok().or_else(civil).map(|it| it.as_millisecond());
-    let want = "a time (UTC), as in `2026-11-21 12:03` or `2026-11-21T12:03:00+08:00`";
-    let ill_typed = || UsageError::IllTyped { option: "at", value: text.to_owned(), want };
-    known.or_else(|| parse_instant(text, &TimeZone::UTC)).ok_or_else(ill_typed)
+    let ill_typed = || UsageError::IllTyped { option: "at", value: text.to_owned(), want: crate::instant::FORMS };
+    crate::instant::parse(text, &TimeZone::UTC).ok_or_else(ill_typed)
 }
 
 #[cfg(test)]
@@ -156,9 +151,6 @@ mod tests {
         }
         assert_eq!(instant("2026-11-21 12:03").unwrap(), 1_795_262_580_000);
         let error = instant("noon").unwrap_err().to_string();
-        assert_eq!(
-            error,
-            "option -at is `noon`: want a time (UTC), as in `2026-11-21 12:03` or `2026-11-21T12:03:00+08:00`"
-        );
+        assert!(error.starts_with("option -at is `noon`: want `now`, a time ago such as -1h"), "{error}");
     }
 }

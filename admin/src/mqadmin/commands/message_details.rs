@@ -2,9 +2,10 @@
 
 use crate::mqadmin::java_text;
 use crate::mqadmin::options::{Given, UsageError};
+use crate::trace::words;
 use client::{MessageQueue, MessageView};
 use jiff::tz::TimeZone;
-use proto::body::{ConsumeMessageDirectlyResult, ConsumeStats, ConsumerConnection, OffsetWrapper};
+use proto::body::{ConsumeMessageDirectlyResult, ConsumeStats, ConsumerConnection, Fate, GroupTrace, OffsetWrapper};
 use proto::light_queue;
 
 /// Returns a line for each field. `bounds` are the queue's, if the message was pulled: a Java client then adds them to
@@ -69,6 +70,19 @@ pub struct Track {
 impl Track {
     pub fn of(group: &str, kind: &'static str) -> Track {
         Track { group: group.to_owned(), kind, why: None }
+    }
+
+    /// RocketMQ has no type for a dead letter. Where its type says too little, the description has the trace's words.
+    pub fn traced(trace: &GroupTrace, zone: &TimeZone) -> Track {
+        let (kind, is_all) = match trace.fate {
+            Fate::Consumed { .. } => ("CONSUMED", true),
+            Fate::Filtered { .. } => ("CONSUMED_BUT_FILTERED", true),
+            Fate::Broadcast => ("CONSUME_BROADCASTING", true),
+            Fate::DeadLetter => ("DEAD_LETTER", false),
+            Fate::Skipped { .. } | Fate::Passed => ("UNKNOWN", false),
+            _ => ("NOT_CONSUME_YET", false),
+        };
+        Track { why: (!is_all).then(|| words::state(trace, zone)), ..Track::of(&trace.group, kind) }
     }
 
     /// The track of a group without a connected client.

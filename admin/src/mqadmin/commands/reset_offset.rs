@@ -72,9 +72,7 @@ async fn by_time(context: &Context, given: &Given) -> anyhow::Result<()> {
         given.needed("b")?;
         given.needed("q")?;
     }
-    let text = given.required("s");
-    let timestamp = if text == "now" { None } else { given.time("s")? };
-    let timestamp = timestamp.unwrap_or_else(node::clock::wall_ms);
+    let (text, timestamp) = (given.required("s"), given.time("s")?.unwrap_or_default());
     let reset = wanted(given, timestamp);
     let ResetOffsetRequest { group, topic, .. } = &reset;
     let queue_id: Option<i32> = not_negative(given, "q", "the number of a queue, from 0")?;

@@ -66,7 +66,11 @@ impl OffsetTable {
 
     /// Whether the group has messages of this queue in flight.
     pub fn is_popped(&self, group: &str, topic: &str, queue_id: i32) -> bool {
-        self.at(&key(topic, group), queue_id).is_some_and(|committed| committed.popped.is_some())
+        self.popped_in(group, topic, queue_id).is_some()
+    }
+
+    pub fn popped_in(&self, group: &str, topic: &str, queue_id: i32) -> Option<&PopProgress> {
+        self.at(&key(topic, group), queue_id)?.popped.as_deref()
     }
 
     /// Every queue that a group pops: topic, group, queue, offset and progress.

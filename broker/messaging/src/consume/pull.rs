@@ -24,6 +24,7 @@ use crate::links::Commit;
 use crate::operation::{Caller, Eventual, Outcome};
 use crate::packs::read::Most;
 use crate::settings::on_demand::{group_to_create, is_light_group};
+use crate::trace::reads::Reader;
 use crate::waiting::pop::table::GroupQueue;
 use catalog::ReadFrom;
 use check::{Checked, check};
@@ -497,6 +498,10 @@ impl Pull {
         }
         if next > offset && !found.gaps.is_empty() {
             self.skip(broker, offset, &found.gaps);
+        }
+        if next > offset && outcome != PullOutcome::Moved {
+            let reader = Reader { group: &self.request.group, topic: &self.topic, queue_id: self.request.queue_id };
+            broker.reads.pulled(reader, offset..next, &found.offsets, self.caller.client());
         }
         match wait {
             PullWait::No => ReadAttempt::Eventual(answer),

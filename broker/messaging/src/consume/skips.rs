@@ -6,6 +6,7 @@ pub(crate) mod recent;
 
 use super::unread::expires_unread;
 use crate::broker::Broker;
+use crate::trace::reads::Reader;
 use crate::waiting::pop::table::GroupQueue;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
@@ -28,6 +29,8 @@ impl Broker {
         if count <= 0 || is_system_group(group) {
             return;
         }
+        self.reads.skipped(Reader { group, topic, queue_id: *queue_id }, from..offsets.end, reason);
+        self.statistics.flows.lock().forget(group, topic);
         self.metrics.skipped(reason).inc_by(count as u64);
         let (group, topic, why) = (&**group, &**topic, reason.name());
         if reason.is_asked_for() {

@@ -54,6 +54,7 @@ pub struct Statistics {
     pub fetched: Traffic,
     /// What consumers have sent back, by topic and group.
     pub sent_back: Traffic,
+    pub flows: Mutex<super::flows::Flows>,
     /// All that was sent and fetched.
     pub all_sent: Counter,
     pub all_fetched: Counter,

@@ -23,7 +23,7 @@ mod message;
 mod moving;
 mod open;
 
-pub(crate) use message::{committed, half, is_prepared, producer_group, resumed, still_open_at};
+pub(crate) use message::{LISTED, committed, half, is_prepared, named_by, producer_group, resumed, still_open_at};
 pub(crate) use open::{Claim, ClaimedFor};
 
 use super::escape::send_to_other_master;
@@ -36,7 +36,7 @@ use crate::limit::Limit;
 use crate::mastership::Mastership;
 use crate::settings::deletions;
 use claims::Transactions;
-use message::{named_by, prepared, question, read_half};
+use message::{prepared, question, read_half};
 use moving::{give_up, move_half};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;

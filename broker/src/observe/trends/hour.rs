@@ -46,7 +46,12 @@ impl Hour {
             let own = lags.iter().find(|(name, _)| **name == *group).map(|(_, seconds)| *seconds);
             TrendSample { lag_seconds: own.or(has_all_lags.then_some(0)), ..sample.clone() }
         };
-        self.periods.iter().map(sample).collect()
+        let mut samples: Vec<_> = self.periods.iter().map(sample).collect();
+        if let (Some(newest), Some(period), None) = (samples.last_mut(), self.periods.back(), group) {
+            let slowest = period.lags.first().filter(|(_, seconds)| Some(*seconds) == newest.lag_seconds);
+            newest.slowest_group = slowest.map(|(name, _)| name.to_string());
+        }
+        samples
     }
 
     fn name(&mut self, group: &str) -> Option<Arc<str>> {

@@ -10,7 +10,7 @@ use proto::properties;
 /// Messages come again after this time, if the test does not say otherwise: never.
 const LONG: i64 = 600_000;
 
-fn request(invisible_time: i64, poll: Duration) -> PopMessageRequest {
+pub(super) fn request(invisible_time: i64, poll: Duration) -> PopMessageRequest {
     PopMessageRequest {
         consumer_group: "CG".into(),
         topic: "T".into(),
@@ -25,7 +25,7 @@ fn request(invisible_time: i64, poll: Duration) -> PopMessageRequest {
 
 /// A popped message with what its consumer needs to acknowledge it.
 #[derive(Debug)]
-struct PoppedMessage {
+pub(super) struct PoppedMessage {
     body: String,
     attempts: i32,
     topic: String,
@@ -65,7 +65,7 @@ fn entries(info: Option<&str>) -> BTreeMap<String, String> {
     entries.filter_map(|it| it.rsplit_once(' ')).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-async fn pop(broker: &Fixture, request: &PopMessageRequest) -> Vec<PoppedMessage> {
+pub(super) async fn pop(broker: &Fixture, request: &PopMessageRequest) -> Vec<PoppedMessage> {
     let answer = broker.ask(request::POP_MESSAGE, request).await;
     match answer.code {
         response::SUCCESS => messages(&answer),
@@ -83,7 +83,7 @@ fn bodies_of(popped: &[PoppedMessage]) -> Vec<&str> {
     bodies
 }
 
-async fn ack(broker: &Fixture, message: &PoppedMessage) -> i32 {
+pub(super) async fn ack(broker: &Fixture, message: &PoppedMessage) -> i32 {
     let request = AckMessageRequest {
         consumer_group: "CG".into(),
         topic: message.topic.clone(),

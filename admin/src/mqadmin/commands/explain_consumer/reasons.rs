@@ -1,12 +1,13 @@
 //! Finds the reasons that apply, with the most important one first, and what to do about each. Pure.
 
+mod pace;
 mod popped;
 
 use crate::mqadmin::commands::{group_differences, popping};
 use crate::mqadmin::java_text::seconds;
 use client::MessageQueue;
 use jiff::tz::TimeZone;
-use proto::body::{ConsumerConnection, ProcessQueueInfo, SubscriptionData, SubscriptionGroupConfig};
+use proto::body::{ConsumerConnection, FlowSample, ProcessQueueInfo, SubscriptionData, SubscriptionGroupConfig};
 use proto::topic::{dlq_topic, perm};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +37,8 @@ pub struct Facts {
     pub members: Vec<Member>,
     /// The topic's queues, or the light queues of the lite topics that the group reads in their place.
     pub queues: Vec<Queue>,
+    /// How far the group had come at earlier times, in all sets together.
+    pub flow: Vec<FlowSample>,
     /// Groups that consume the topic, or have done so.
     pub readers: BTreeSet<String>,
     /// How many messages the group failed to consume and gets again.
@@ -198,6 +201,8 @@ impl Facts {
         found.extend(self.failures());
         if found.is_empty() {
             found.push(self.nothing_wrong(zone));
+        } else if self.connection.is_some() && !self.broadcasts() && pace::Pace::of(&self.flow).is_some() {
+            found.extend(self.backlog());
         }
         found
     }
@@ -356,7 +361,7 @@ impl Facts {
     }
 
     fn of_subscriber(&self, to: &SubscriptionData, zone: &TimeZone) -> Vec<Reason> {
-        let mut found: Vec<Reason> = self.members.iter().filter_map(Member::holds_too_long).collect();
+        let mut found: Vec<Reason> = self.members.iter().filter_map(|it| self.holds_too_long(it)).collect();
         if self.reads_lite_topics() {
             return found;
         }
@@ -398,6 +403,14 @@ impl Facts {
         ))
     }
 
+    /// `None` if no message waits.
+    fn backlog(&self) -> Option<Reason> {
+        let waiting: i64 = self.queues.iter().map(Queue::waiting).sum();
+        let is_locked = |it: &Queue| self.members.iter().any(|of| of.is_orderly && of.state_of(&it.queue).is_some());
+        let is_ordered = |it: &Queue| it.waiting() > 0 && (is_locked(it) || self.pops_in_order(&it.queue.broker_name));
+        (waiting > 0 && !self.reads_lite_topics()).then(|| self.progress(waiting, self.queues.iter().any(is_ordered)))
+    }
+
     /// The group consumes messages, or has consumed all of them.
     fn nothing_wrong(&self, zone: &TimeZone) -> Reason {
         let (group, topic) = (&self.group, &self.topic);
@@ -405,22 +418,8 @@ impl Facts {
         if self.reads_lite_topics() {
             return self.lite_progress(waiting);
         }
-        let is_locked = |it: &Queue| self.members.iter().any(|of| of.is_orderly && of.state_of(&it.queue).is_some());
-        let is_ordered = |it: &&Queue| is_locked(it) || self.pops_in_order(&it.queue.broker_name);
-        if self.queues.iter().filter(is_ordered).any(|it| it.waiting() > 0) {
-            return Reason(
-                format!("Group {group} consumes topic {topic} in order: {} behind now.", count(waiting, "message")),
-                format!(
-                    "Run this again in 10 s. If `next` of a queue stays, the application fails at that message, which \
-                     blocks the queue. See its log, and `mqadmin queryMsgByOffset -t {topic} -b SET -i QUEUE -o NEXT`."
-                ),
-            );
-        }
-        if waiting > 0 {
-            return Reason(
-                format!("Group {group} reads topic {topic}: {} behind now.", count(waiting, "message")),
-                "Run this again in a moment: `waiting` shrinks while it keeps up.".to_owned(),
-            );
+        if let Some(backlog) = self.backlog() {
+            return backlog;
         }
         let subscription = self.connection.as_ref().and_then(|it| it.subscription_table.get(topic));
         if let Some(sql) = subscription.filter(|it| it.expression_type == "SQL92") {
@@ -463,7 +462,7 @@ impl Facts {
         }
         for member in &self.members {
             let of_member = waits.iter().filter_map(|it| member.state_of(&it.queue));
-            let hangs: Vec<_> = of_member.filter(|(_, it)| self.hangs(it)).collect();
+            let hangs: Vec<_> = of_member.filter(|(_, it)| self.hangs(member, it)).collect();
             let Some(since) = hangs.iter().map(|(_, it)| it.last_consume_timestamp).max() else { continue };
             let fetched = count(hangs.iter().map(|(_, it)| unfinished(it)).sum(), "message");
             let (client, queues) = (&member.client_id, names(hangs.iter().map(|(queue, _)| queue)));
@@ -478,9 +477,13 @@ impl Facts {
         found
     }
 
-    /// Whether the consumer has messages and its application has taken none for [`HANGS_MS`].
-    fn hangs(&self, state: &ProcessQueueInfo) -> bool {
-        unfinished(state) > 0 && state.last_consume_timestamp + HANGS_MS < self.now_ms
+    /// Whether the consumer has messages of a queue, and its application has taken none for [`HANGS_MS`]. All its
+    /// queues share its threads, so those of one may only wait for their turn.
+    fn hangs(&self, member: &Member, state: &ProcessQueueInfo) -> bool {
+        let is_idle = |it: &ProcessQueueInfo| it.last_consume_timestamp + HANGS_MS < self.now_ms;
+        let works = member.queues.iter().flatten().any(|(_, it)| unfinished(it) > 0 && !is_idle(it));
+        // In order a queue keeps its thread.
+        unfinished(state) > 0 && is_idle(state) && (!works || member.is_orderly)
     }
 
     /// Finds members that get no messages because others have all queues, or because they have just started.

@@ -11,6 +11,7 @@ use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
 use crate::counters::statistics::QueueRead;
 use crate::packs::read::Most;
+use crate::trace::reads::Reader;
 use crate::waiting::hand_over::LONGEST_HELD;
 use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::{PopOrder, ReadMessages};
@@ -23,6 +24,7 @@ use proto::message::{QUEUE_ID, QUEUE_OFFSET, Record};
 use proto::pop::OffsetInfo;
 use proto::topic::{RETRY_PREFIX, group_of};
 use std::cell::Cell;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 use store::{GetResult, MessageFilter, Store};
@@ -381,6 +383,7 @@ impl Pop {
         }
         let is_moved = decision.outcome == PullOutcome::Moved;
         broker.skip_gaps(queue, &found.gaps);
+        self.note(broker, queue, from..if is_moved { from } else { next }, &[]);
         pops.with_table(|table| {
             if is_moved && next != from {
                 table.move_into_bounds(queue, from, next);
@@ -404,6 +407,7 @@ impl Pop {
             return Next::ReadAgain;
         }
         let offsets: Vec<i64> = counts.iter().map(|it| it.0).collect();
+        self.note(broker, queue, from..found.next_begin_offset, &counts);
         popped.body.reserve(found.messages.iter().map(|it| it.len()).sum());
         let messages = found.messages.iter().zip(&found.offsets).filter(|it| offsets.binary_search(it.1).is_ok());
         messages.for_each(|(message, offset)| self.add(broker, claim, message, *offset, popped));
@@ -418,6 +422,11 @@ impl Pop {
         }
         popped.leave(queue, end(&broker.store, queue, found) - found.next_begin_offset);
         Next::Leave
+    }
+
+    fn note(&self, broker: &Broker, queue: &GroupQueue, offsets: Range<i64>, delivered: &[(i64, i32)]) {
+        let reader = Reader { group: &queue.group, topic: &queue.topic, queue_id: queue.queue_id };
+        broker.reads.popped(reader, offsets, delivered, self.caller.client());
     }
 
     /// Adds a message to the answer. One from a retry topic gets the name of the topic that was asked for.

@@ -23,7 +23,7 @@ const DELAYS: [&str; 4] =
     [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS, properties::TIMER_DELIVER_MS];
 /// Marks a transaction that is given up and still open, with the time at which it was listed for operators. Its half
 /// message and its entry in the list have this. RocketMQ ignores it.
-const LISTED: &str = "BATON_GIVEN_UP_MS";
+pub(crate) const LISTED: &str = "BATON_GIVEN_UP_MS";
 /// Properties that only brokers set.
 const OWN: [&str; 3] = [properties::TRANSACTION_CHECK_TIMES, properties::TRANSACTION_PREPARED_QUEUE_OFFSET, LISTED];
 /// Properties that a half message gets.

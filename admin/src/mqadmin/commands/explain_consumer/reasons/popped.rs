@@ -1,5 +1,6 @@
 //! The reasons of groups that pop, in order or not, and of those that read lite topics. Pure.
 
+use super::pace::Pace;
 use super::{Facts, HANGS_MS, Held, Member, Queue, Reason, count};
 use crate::mqadmin::commands::popping;
 use proto::light_queue;
@@ -8,11 +9,16 @@ use std::cmp::Reverse;
 /// A group may read thousands of lite topics.
 const LITE_ROWS: usize = 32;
 
-impl Member {
-    pub(super) fn holds_too_long(&self) -> Option<Reason> {
-        let Held { messages, oldest_ms } = self.held;
-        (messages > 0 && oldest_ms > HANGS_MS).then(|| {
-            let (client, messages, seconds) = (&self.client_id, count(messages, "message"), oldest_ms / 1000);
+impl Facts {
+    pub(super) fn holds_too_long(&self, member: &Member) -> Option<Reason> {
+        let Held { messages, oldest_ms } = member.held;
+        // A consumer fetches ahead, so a message waits there until its threads have worked off the others.
+        let turn_ms = match Pace::of(&self.flow) {
+            Some(Pace::Moving { consumed, .. }) => messages as f64 * self.members.len() as f64 * 1000.0 / consumed,
+            _ => 0.0,
+        };
+        (messages > 0 && oldest_ms as f64 > HANGS_MS as f64 + 2.0 * turn_ms).then(|| {
+            let (client, messages, seconds) = (&member.client_id, count(messages, "message"), oldest_ms / 1000);
             Reason(
                 format!("Consumer {client} holds {messages}, and has not finished the oldest in {seconds} s."),
                 "Its listener hangs, is slow, or keeps failing on an ordered message, and no other consumer gets them \
@@ -21,9 +27,7 @@ impl Member {
             )
         })
     }
-}
 
-impl Facts {
     pub(super) fn pops_in_order(&self, set: &str) -> bool {
         self.all_pop() && (self.is_fifo || self.settings.get(set).is_some_and(|it| it.consume_message_orderly))
     }

@@ -74,7 +74,7 @@ fn subscribe(facts: &mut Facts, tags: &str) {
 fn a_group_that_reads_is_shown_with_its_queues() {
     expect![[r#"
         Group billing reads topic orders: 7 messages behind now.
-          Run this again in a moment: `waiting` shrinks while it keeps up.
+          Its rate is not known yet: ask again in 15 s.
 
         broker set                       queue        first         next      waiting  read by
         broker-a                             0            0            5            7  10.0.0.7@1
@@ -128,7 +128,7 @@ fn producers_have_more_queues_than_consumers() {
         |it| it.sets[0].read_queues = 1,
         expect![[r#"
             Group billing reads topic orders: 7 messages behind now.
-              Run this again in a moment: `waiting` shrinks while it keeps up.
+              Its rate is not known yet: ask again in 15 s.
         "#]],
     );
     check(
@@ -196,7 +196,7 @@ fn members_have_different_subscriptions() {
         },
         expect![[r#"
             Group billing reads topic orders: 7 messages behind now.
-              Run this again in a moment: `waiting` shrinks while it keeps up.
+              Its rate is not known yet: ask again in 15 s.
         "#]],
     );
 }
@@ -217,7 +217,7 @@ fn tags_match_nothing_although_all_is_read() {
         |it| subscribe(it, "TagA || TagC"),
         expect![[r#"
         Group billing reads topic orders: 7 messages behind now.
-          Run this again in a moment: `waiting` shrinks while it keeps up.
+          Its rate is not known yet: ask again in 15 s.
     "#]],
     );
 }
@@ -270,6 +270,24 @@ fn other_members_have_the_queues() {
 }
 
 #[test]
+fn a_consumer_whose_threads_are_busy_with_one_queue_is_slow_and_does_not_hang() {
+    let is_slow = |facts: &mut Facts| {
+        facts.queues = vec![queue(0, 800, 300), queue(1, 800, 0)];
+        facts.members[0] = member("10.0.0.7@1", &[0, 1], 500);
+        facts.members[0].queues.as_mut().expect("queues")[0].1.last_consume_timestamp = facts.now_ms;
+        let sample = |at: i64| FlowSample { at_ms: at * 5_000, written: 1_600, consumed: at * 100, is_offline: false };
+        facts.flow = (0..4).map(sample).collect();
+    };
+    check(
+        is_slow,
+        expect![[r#"
+            Group billing reads topic orders: 1300 messages behind now. Each second 0 arrive, and 20 are consumed.
+              At these rates the backlog is gone in 65 s.
+        "#]],
+    );
+}
+
+#[test]
 fn the_application_hangs() {
     check(
         |it| it.members[0] = member("10.0.0.7@1", &[0, 1], 7),
@@ -297,7 +315,7 @@ fn the_application_hangs() {
         is_at_work,
         expect![[r#"
         Group billing reads topic orders: 10 messages behind now.
-          Run this again in a moment: `waiting` shrinks while it keeps up.
+          Its rate is not known yet: ask again in 15 s.
     "#]],
     );
 }

@@ -1,0 +1,145 @@
+//! Looks records up for one trace, with a limit on its work.
+
+use super::stored::Stored;
+use super::waits::Transaction;
+use crate::broker::Broker;
+use crate::error::OperationError;
+use crate::waiting::transactions::named_by;
+use proto::Offset;
+use proto::message::Record;
+use proto::topic::TRANS_OP_HALF_TOPIC;
+use std::cell::Cell;
+use std::ops::Range;
+
+/// Records with one key in one topic. Sixteen retries leave as many in the delay topic, for each group.
+const MOST_COPIES: usize = 512;
+/// Records that one trace reads.
+const MOST_RECORDS: usize = 50_000;
+/// Entries of a queue in which a record is looked for that the index does not have.
+const MOST_SCANNED: i64 = 1_024;
+/// An index that lacks more bytes does not prove that there is no copy.
+const INDEX_LAG: Offset = 32 << 20;
+
+pub(super) struct Search<'a> {
+    pub broker: &'a Broker,
+    records: Cell<usize>,
+    is_cut: Cell<bool>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(broker: &'a Broker) -> Result<Search<'a>, OperationError> {
+        if !broker.config.message_index_enable {
+            let why = "a trace needs the index, and this broker has messageIndexEnable=false";
+            return Err(OperationError::Failed(why.into()));
+        }
+        broker.check_tables()?;
+        Ok(Search { broker, records: Cell::new(0), is_cut: Cell::new(false) })
+    }
+
+    /// Whether a search has left older records out.
+    pub(super) fn is_cut(&self) -> bool {
+        self.is_cut.get()
+    }
+
+    /// In the order of the log, with all that is confirmed by now.
+    pub(super) fn by_key(&self, topic: &str, key: &str) -> Result<Vec<Stored>, OperationError> {
+        let found = self.broker.store.query(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
+        if found.unindexed_bytes > INDEX_LAG {
+            let lacks = found.unindexed_bytes >> 20;
+            return Err(OperationError::Busy(format!("the index is being built, and lacks {lacks} MiB: ask again")));
+        }
+        self.count(found.messages.len())?;
+        self.is_cut.set(self.is_cut() || found.is_incomplete || found.messages.len() == MOST_COPIES);
+        Ok(found.messages.iter().filter_map(|it| Record::decode(it).ok()).map(|it| Stored::of(&it)).collect())
+    }
+
+    /// The records in `topic` that have this message's id.
+    pub(super) fn copies(&self, topic: &str, of: &Stored) -> Result<Vec<Stored>, OperationError> {
+        let Some(key) = of.index_key() else { return Ok(Vec::new()) };
+        let mut found = self.by_key(topic, key)?;
+        found.retain(|it| if of.unique_key().is_some() { it.unique_key() == Some(key) } else { it.is_same_send(of) });
+        Ok(found)
+    }
+
+    /// Only a confirmed record, because others may still be cut (S3).
+    pub(super) fn at(&self, position: Offset) -> Result<Option<Stored>, OperationError> {
+        let store = &self.broker.store;
+        let found = store.message_at(position)?.filter(|_| position < store.confirm_offset());
+        let found = found.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| Stored::of(&it));
+        Ok(found.filter(|it| position >= store.deleted_below(it.destination())))
+    }
+
+    pub(super) fn in_queue(&self, topic: &str, queue_id: i32, offset: i64) -> Result<Option<Stored>, OperationError> {
+        self.first(topic, queue_id, offset..offset + 1, |_| true)
+    }
+
+    /// The first record that passes `test`, among the newest of a topic since `since_ms`.
+    pub(super) fn lately(
+        &self,
+        topic: &str,
+        since_ms: i64,
+        test: impl Fn(&Record<'_>) -> bool,
+    ) -> Result<Option<Stored>, OperationError> {
+        let store = &self.broker.store;
+        for queue_id in store.queues_with_messages(topic) {
+            let (_, end) = store.queue_bounds(topic, queue_id).unwrap_or_default();
+            let from = store.offset_by_time(topic, queue_id, since_ms).max(end - MOST_SCANNED);
+            if let Some(found) = self.first(topic, queue_id, from..end, &test)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the transaction of a half message has ended.
+    pub(super) fn transaction(&self, half: &Stored) -> Result<Transaction, OperationError> {
+        let mastership = self.broker.own_mastership().filter(|it| it.transactions.is_complete());
+        if mastership.as_ref().is_some_and(|it| it.transactions.is_open(half.offset)) {
+            return Ok(Transaction::Open);
+        }
+        let store = &self.broker.store;
+        let (_, end) = store.queue_bounds(TRANS_OP_HALF_TOPIC, 0).unwrap_or_default();
+        let from = store.offset_by_time(TRANS_OP_HALF_TOPIC, 0, half.stored_ms);
+        let ends_it = |op: &Record<'_>| named_by(op.body).contains(&half.offset);
+        Ok(match self.first(TRANS_OP_HALF_TOPIC, 0, from..end.min(from + MOST_SCANNED), ends_it)? {
+            Some(op) => Transaction::Ended { at_ms: Some(op.stored_ms) },
+            None if mastership.is_none() => Transaction::NotKnown,
+            // Its end is being appended.
+            None if end <= from + MOST_SCANNED => Transaction::Open,
+            None => Transaction::Ended { at_ms: None },
+        })
+    }
+
+    fn first(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        mut offsets: Range<i64>,
+        test: impl Fn(&Record<'_>) -> bool,
+    ) -> Result<Option<Stored>, OperationError> {
+        let store = &self.broker.store;
+        while !offsets.is_empty() {
+            let entries = store.entries(topic, queue_id, offsets.start, offsets.end - offsets.start)?;
+            if entries.is_empty() {
+                break;
+            }
+            offsets.start += entries.len() as i64;
+            for entry in entries {
+                self.count(1)?;
+                let record = store.message_at(entry.offset)?;
+                if let Some(found) = record.as_deref().and_then(|it| Record::decode(it).ok()).filter(&test) {
+                    return Ok(Some(Stored::of(&found)));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn count(&self, records: usize) -> Result<(), OperationError> {
+        self.records.set(self.records.get() + records);
+        match self.records.get() {
+            0..=MOST_RECORDS => Ok(()),
+            _ => Err(OperationError::Failed("too many copies have this key: ask for one message's id".into())),
+        }
+    }
+}
