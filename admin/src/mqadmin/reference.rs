@@ -16,10 +16,9 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
 - A failure is one line on stderr. After a change on several servers it names those that have it, and why others have
   not. A line with `note:` there says what a command that has succeeded has left undone.
 - A server that has not answered in time may still make the change. Look at it before you repeat the command.
-- **`-c` reaches only the broker sets that the nameserver knows.** It forgets a set whose replicas are all down. So
-  `deleteUser -c` and `deleteTopic -c` succeed without that set, and user and topic return with it. Check `clusterList`
-  first, and repeat the command when the set is back. `listUser -c` and `listAcl -c` print a note if masters differ.
-- Lags and searches also lack a broker set whose replicas are all down, without a note.
+- A command says so if it has [missed a set that is down](SETS.md#while-a-set-is-down). In a cluster without a
+  declaration it does not know of that set, so check `clusterList` first. `listUser -c` and `listAcl -c` print a note if
+  masters differ.
 - Reset a group that broadcasts while all its members are connected. Otherwise only some of them are moved.
 - A reset or a skip does not move the retry topic of a group that pops. Name `%RETRY%GROUP_TOPIC` in a second command.
   With `enableRetryTopicV2=true` its name is `%RETRY%GROUP+TOPIC`.
