@@ -116,7 +116,7 @@ async fn status(service: &Service) -> ([(HeaderName, &'static str); 1], String) 
     status["demandsSecret"] = (config.access.demands_secret() || config.authentication_enabled).into();
     status["trustsOtherHosts"] = (!config.access.trusted_networks.is_empty()).into();
     status["nowMs"] = wall_ms().into();
-    if let Some(seen) = service.monitor.query_all(snapshot::of_all).await {
+    if let Some(seen) = snapshot::in_service(&service.monitor, &service.raft).await {
         status["brokerSets"] = seen.iter().map(broker_set).collect();
         let sets: Vec<_> = seen.iter().map(|it| &*it.set).collect();
         status["events"] = timeline::events(&sets);

@@ -243,6 +243,11 @@ fn a_retired_set_gives_its_dead_letters_away_and_is_forgotten() {
     wait_until("the proxy forgets the set", TIMEOUT, || !proxy_knows());
     sets.kill(1);
     sets.admin("updateTopic -c C -t orders");
+    let counts_one = |page: String| page.lines().any(|it| it.starts_with("baton_broker_sets{") && it.ends_with(" 1"));
+    let controller = sets.cluster.controllers[0].address.clone();
+    wait_until("alerts forget the set", TIMEOUT, || {
+        http::get(&controller, "/metrics").is_some_and(|it| counts_one(it.1))
+    });
 
     sets.restart(1);
     assert_ne!(sets.send(1, "%DLQ%billing"), OK);
@@ -312,4 +317,18 @@ fn sets_that_disagree_keep_their_values_until_an_operator_chooses() {
     wait_until("both have it", TIMEOUT, || passwords() == ["third-password"; 2]);
     assert_eq!(differences(), all[..3]);
     assert!(!sets.try_admin("getAcl -b A -s User:shop").unwrap_or_default().contains("Topic:orders"));
+}
+
+#[test]
+fn a_set_retires_without_a_deleted_group_but_not_with_what_a_topic_reserves() {
+    let sets = Sets::start(2);
+    sets.admin("updateTopic -c C -t payments -r 1 -w 1 -a +reserve.time=8760");
+    sets.admin("updateSubGroup -c C -g gone");
+    assert_eq!(sets.send(1, "payments"), OK);
+    queries::commit_offset(sets.address(1), "gone", "payments", 0, 0).expect("an answer");
+    sets.admin("deleteSubGroup -b A -g gone");
+    wait_until("the other set follows", TIMEOUT, || !sets.has_group(1, "gone"));
+    let said = sets.try_admin("retireSet -b broker-b -r 1s -w 1s -u").expect_err("a year is not over");
+    assert!(said.contains("reserve.time") && !said.contains("gone"), "{said}");
+    sets.admin("retireSet -b broker-b -r 1s -u -e");
 }

@@ -120,15 +120,20 @@ class Pod:
         assert "{runAsUser}:{runAsGroup}".format(**spec["securityContext"]) == engine.config["User"]
         name, host = metadata["name"], engine.network.add_host()
         fields = {"metadata.name": name, "status.podIP": host}
+
+        def value(source: Any) -> str:
+            if secret := source.get("secretKeyRef"):
+                return api.secret(secret["name"])[secret["key"]]
+            return str(fields[source["fieldRef"]["fieldPath"]])
+
         env = {
-            it["name"]: fields[it["valueFrom"]["fieldRef"]["fieldPath"]] if "valueFrom" in it else it.get("value", "")
-            for it in self.spec["env"]
+            it["name"]: value(it["valueFrom"]) if "valueFrom" in it else it.get("value", "") for it in self.spec["env"]
         }
         self.folder = engine.test.folder / metadata["uid"]
         self._volumes, self._group = spec["volumes"], spec["securityContext"].get("fsGroup", 0)
         folders = self.update_volumes()
         hosts = self.folder / "hosts"
-        hosts.write_text(f"127.0.0.1 localhost\n{host} {name}.{spec['subdomain']}.{DOMAIN} {name}\n")
+        hosts.write_text(f"127.0.0.1 localhost\n{host} {name}.{spec.get('subdomain', 'pod')}.{DOMAIN} {name}\n")
         volumes = {"/etc/hosts": hosts} | {it["mountPath"]: folders[it["name"]] for it in self.spec["volumeMounts"]}
         if self.spec["image"] == LAST_IMAGE:
             volumes[f"{engine.env['ROCKETMQ_HOME']}/lib/baton"] = LAST_PROGRAM

@@ -13,7 +13,7 @@ from typing import Any
 from containers import Container, Engine
 from control_plane import CORE, ApiError, ControlPlane
 from harness import CHECKOUT, TIMEOUT, IsolatedTest, Test, assert_port_outlives_broker, get, run, wait
-from kubelet import DNS_DELAY, DOMAIN, LAST_PROGRAM, LAST_RELEASE, Kubelet
+from kubelet import DNS_DELAY, DOMAIN, LAST_PROGRAM, LAST_RELEASE, Kubelet, Pod
 from network import Network
 
 CHART = str(CHECKOUT / "dist/helm/baton")
@@ -273,6 +273,20 @@ class Cluster(IsolatedTest):
         proxy.exec(*sidecar["startupProbe"]["exec"]["command"])
         wait("the sidecar", lambda: "broker sets" in proxy.exec(*READY, status=None))
         start(application).wait_for("SEND_OK")
+
+    def test_the_job_applies_the_declaration(self) -> None:
+        self.api.call("POST", f"{CORE}/secrets", {"metadata": {"name": "logins"}, "stringData": {"shop": "change-me"}})
+        self.values["declaration"] = {
+            "topics": [{"name": "orders", "type": "FIFO"}],
+            "users": [{"name": "shop", "passwordFile": "/etc/baton/passwords/shop"}],
+            "passwordSecret": "logins",
+        }
+        self.install()
+        [job] = self.api.call("GET", "/apis/batch/v1/namespaces/mq/jobs")["items"]
+        metadata = job["metadata"] | {"generateName": "job"}
+        container = Pod(self.api, self.engine, {"metadata": metadata, "spec": job["spec"]["template"]["spec"]}).container
+        self.assertEqual(container.process.wait(TIMEOUT), 0, container.log())
+        self.assertRegex(self.in_pod("baton", "export"), r"(?s)name: orders\s+type: FIFO.*name: shop")
 
     def test_a_release_with_aliases_is_upgraded_only_once_they_are_off(self) -> None:
         self.start_no_pods()

@@ -9,6 +9,7 @@ mod entrances;
 mod fates;
 mod figures;
 mod further_sdks;
+mod growing;
 mod producing;
 mod proxy;
 pub mod two_sets;

@@ -256,3 +256,20 @@ fn one_host_is_set_up_in_a_folder_and_stops_in_order() {
     host.types("kill %1; wait %1");
     assert!(!Path::new(&folder.path().join("a/node/data/broker/abort")).exists(), "the broker has stopped cleanly");
 }
+
+#[test]
+fn a_further_set_joins_with_one_command_and_has_the_applied_topics() {
+    let Some(network) = Network::of(&["a", "b"]) else { return };
+    let folder = tempfile::Builder::new().prefix("baton-folder-").tempdir().expect("temporary folder");
+    let [mut first, mut further] = ["a", "b"].map(|name| Terminal::open_on(&network, folder.path(), name));
+    let said = first.types(&format!("baton init --hosts {} --dir node", network.ip("a")));
+    let join = said.lines().map(str::trim).find(|line| line.starts_with("baton join ")).expect("the token");
+    let run = "baton run --dir node >> node.log 2>&1 &\nexport BATON_PROFILE=$PWD/node/profile.yml";
+    first.types(run);
+    first.types("echo 'topics: [{name: orders}]' > cluster.yaml");
+    first.until("baton apply -f cluster.yaml || true", |said| said.contains("matches the file"));
+
+    let token = join.split(' ').nth(2).expect("a token");
+    further.types(&format!("baton join {token} --set broker-b --host {} --dir node\n{run}", network.ip("b")));
+    further.until("mqadmin sendMessage -t orders -b broker-b -i 0 -p first", |said| said.contains("SEND_OK"));
+}

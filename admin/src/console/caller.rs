@@ -5,12 +5,11 @@ use super::{Failure, Options, TIMEOUT};
 use crate::mqadmin::commands::any_address;
 use axum::http::StatusCode;
 use client::{Admin, AdminOptions, Signing};
-use proto::body::SetState;
 use proto::code::request;
 use proto::remoting::Frame;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,11 +91,6 @@ impl Caller {
         let (mut known, reached) = (self.topology.known_sets(), self.topology.sets());
         known.retain(|set, _| !reached.contains_key(set.as_str()));
         let Ok(registered) = self.admin.with_timeout(SETS_TIMEOUT).cluster_info().await else { return known };
-        // Controllers go on naming a set that is retired.
-        for cluster in BTreeSet::from_iter(known.values().cloned()) {
-            let declared = self.admin.declared_sets(&registered, &cluster).await;
-            known.retain(|set, _| declared.get(set) != Some(&SetState::Retired));
-        }
         let absent = self.admin.absent_sets(&registered).await;
         known.extend(absent.into_iter().filter(|(set, _)| !reached.contains_key(set.as_str())));
         known

@@ -3,7 +3,10 @@
 use super::caller::{Answer, Caller};
 use super::groups;
 use super::listing::{DETAILS, Listing};
-use proto::body::TopicStatsTable;
+use proto::body::{Storage, TopicStatsTable, TopicStorage};
+use proto::code::request;
+use proto::header::TopicStorageRequest;
+use proto::remoting::Frame;
 use proto::topic::{RETRY_PREFIX, is_system_group, is_system_topic, reply_topic};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -21,9 +24,14 @@ pub(super) async fn list(caller: &Caller, listing: &Listing) -> Answer {
 
 pub(super) async fn one(caller: &Caller, topic: &str) -> Answer {
     let (stats, sets) = (queues(caller, topic).await?, caller.sets_of(topic).await?);
-    let (mut settings, mut readers) = (Vec::new(), BTreeSet::new());
+    let (mut settings, mut readers, mut storage) = (Vec::new(), BTreeSet::new(), Vec::new());
     for (set, address) in &sets {
         settings.push(json!({ "set": set, "config": caller.admin.topic_config(address, topic).await? }));
+        storage.extend(
+            storage_in(caller, address, topic)
+                .await
+                .map(|it| json!({ "set": set, "keptFor": it.kept_for(), "figures": it })),
+        );
         readers.extend(caller.admin.topic_consumed_by(address, topic).await?.group_list);
     }
     let addresses: Vec<_> = sets.iter().map(|it| it.1.as_str()).collect();
@@ -31,9 +39,17 @@ pub(super) async fn one(caller: &Caller, topic: &str) -> Answer {
     let mut answer = sums(&stats);
     answer["groups"] = Listing::default().page(&readers, is_system_group, figures).await;
     answer["flow"] = json!(groups::flow(caller, &addresses, None, Some(topic)).await?.map(|it| it.samples));
+    answer["storage"] = storage.into();
     answer["settings"] = settings.into();
     answer["offsets"] = json!(stats.offset_table.iter().take(DETAILS).collect::<Vec<_>>());
     Ok(answer)
+}
+
+/// `None` for RocketMQ's brokers, and for a user who may not see the cluster's figures.
+async fn storage_in(caller: &Caller, address: &str, topic: &str) -> Option<TopicStorage> {
+    let header = TopicStorageRequest { topic: Some(topic.into()), only_watched: None };
+    let question = Frame::request(request::BATON_TOPIC_STORAGE).with_header(&header);
+    caller.admin.body::<Storage>(address, question).await.ok()?.topics.into_iter().find(|it| it.topic == topic)
 }
 
 /// The queues of all broker sets.

@@ -86,7 +86,10 @@ pub(crate) fn state(GroupTrace { group, is_online, fate, .. }: &GroupTrace, zone
         }
         Fate::Uncommitted { attempt, with, behind } => {
             let others = if *behind > 0 { format!(", nor {} before it", messages(*behind)) } else { String::new() };
-            format!("attempt {attempt} was pulled by {}, and is not committed{others}{offline}", recipient(Some(with)))
+            format!(
+                "attempt {attempt} was pulled by {}, and is not committed{others}{offline}",
+                recipient(with.as_ref())
+            )
         }
         Fate::InFlight { attempt, with, until_ms } => {
             let (with, until) = (recipient(with.as_ref()), time(*until_ms, zone));

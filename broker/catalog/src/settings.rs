@@ -166,10 +166,12 @@ impl Settings {
         touched
     }
 
-    /// The attributes that a change of a topic starts from: the cluster's, or else this set's.
+    /// The attributes that a change of a topic starts from: the cluster's, or else this set's, or else another set's.
     pub fn attributes(&self, topic: &str) -> Option<&Attributes> {
-        let declared = self.declaration.attributes(topic).filter(|_| !self.declaration.is_detached);
-        declared.or_else(|| Some(&self.topics.config(topic)?.attributes))
+        let declaration = Some(&self.declaration).filter(|it| !it.is_detached);
+        let own = || Some(&self.topics.config(topic)?.attributes);
+        let disputed = || declaration?.topic(topic)?.attributes.disputed().next();
+        declaration.and_then(|it| it.attributes(topic)).or_else(own).or_else(disputed)
     }
 
     /// The mode that an operator has set for a group and a topic.

@@ -37,4 +37,4 @@ pub use pull::{NO_MEMORY, PullCause, PullRequest, Pulled, SMALL_READ, pull};
 pub use pull_decision::PullOutcome;
 pub use pull_filter::check_expression_type;
 pub use receipts::{PoppedMessage, TimeChange};
-pub use unread::UnreadMessages;
+pub use unread::{UnreadMessages, is_reader};

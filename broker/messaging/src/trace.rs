@@ -35,12 +35,12 @@ pub enum Wanted<'a> {
     At(Offset),
 }
 
-/// The newest such messages of a topic. It reads the disk.
+/// The newest such messages of a topic. It waits for the disk and for packs, so it needs a thread of its own.
 pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, OperationError> {
     let search = Search::new(broker)?;
     let mut found = Vec::new();
     match wanted {
-        Wanted::At(position) => found.extend(search.at(position)?),
+        Wanted::At(position) => found.extend(search.at(topic, position)?),
         Wanted::Named(name) => {
             // A space separates keys, so the index has the words of `order 17` one by one.
             let words = || name.split(KEY_SEPARATOR).filter(|it| !it.is_empty());
@@ -49,18 +49,23 @@ pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, 
                     found.extend(search.by_key(place, word)?);
                 }
             }
-            found.retain(|it| it.unique_key() == Some(name) || has_keys(it.property(KEYS), name));
+            let is_named = |it: &Stored| it.unique_key() == Some(name) || has_keys(it.property(KEYS), name);
+            found.retain(|it| is_named(it) && it.destination() == topic);
             if let Some((host, position)) = parse_offset_message_id(name).filter(|_| found.is_empty()) {
                 // Another set has another message at this position.
-                found.extend(search.at(position)?.filter(|it| [it.store_host, broker.store_host].contains(&host)));
+                found.extend(
+                    search.at(topic, position)?.filter(|it| [it.store_host, broker.store_host].contains(&host)),
+                );
+            }
+            // Packs may be far away, so a message that the log has does not wait for them.
+            if let Some(word) = words().next().filter(|_| found.is_empty()) {
+                found.extend(search.packed_by_key(topic, word, 0)?.into_iter().filter(is_named));
+            } else if found.iter().all(|it| has_keys(it.property(KEYS), name)) {
+                search.leave_packs_out(topic);
             }
         }
     }
     found.retain(|it| it.destination() == topic && !it.is_recall());
-    if found.is_empty() && broker.pack_table().live(topic).next().is_some() {
-        let why = "its log has no such message, and a trace does not look into packs: try `mqadmin queryMsgByKey`";
-        return Err(OperationError::Failed(why.into()));
-    }
     found.sort_by_key(|it| std::cmp::Reverse(it.position));
     let mut sends: Vec<Stored> = Vec::new();
     for record in found {

@@ -171,7 +171,7 @@ pub(super) async fn choose_point(history: &History, until_ms: Option<i64>) -> an
     Ok((point, None))
 }
 
-fn time(millis: i64) -> String {
+pub(super) fn time(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| millis.to_string(), |time| format!("{time:.3}"))
 }
 

@@ -1,7 +1,7 @@
 //! Appends the archived messages of one topic to a topic of this set, while the set serves. They keep their queues,
 //! their order and their unique keys, and get new offsets and store times.
 
-use super::restore::choose_point;
+use super::restore::{choose_point, time};
 use super::tables;
 use crate::server::Server;
 use anyhow::{Context, anyhow, bail, ensure};
@@ -10,10 +10,10 @@ use catalog::{Change, Edit, Pack, PackState};
 use futures_util::{StreamExt, stream};
 use messaging::Broker;
 use parking_lot::Mutex;
-use proto::Offset;
 use proto::body::{TopicConfig, TopicRestore};
 use proto::header::RestoreTopicRequest;
 use proto::message::{Message, Record, RecordCheck, check, sys_flag};
+use proto::{Offset, light_queue, properties};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ pub(crate) fn begin(server: &Arc<Server>, request: RestoreTopicRequest) -> anyho
 
 async fn restore(server: &Server, history: History, request: &RestoreTopicRequest) -> anyhow::Result<()> {
     let (broker, topic) = (&*server.broker, &request.topic);
-    let (point, _) = choose_point(&history, request.until_ms).await?;
+    let (point, whole_at) = choose_point(&history, request.until_ms).await?;
     let settings = tables::decode_settings(&broker.config, &history.settings(&point.settings).await?, false)?;
     let Some(config) = settings.topics.and_then(|mut it| it.topic_config_table.remove(topic)) else { return Ok(()) };
     server.last_restore.change(|it| it.has_topic = true);
@@ -73,6 +73,12 @@ async fn restore(server: &Server, history: History, request: &RestoreTopicReques
     });
     let packs: Vec<_> = listed.filter(is_wanted).collect();
     let pieces = history.log_of(&point, log_begin).await?;
+    let is_whole = whole_at.is_some_and(|end| pieces.last().map_or(log_begin, |it| it.to) >= end);
+    ensure!(
+        is_whole || request.until_ms.is_none_or(|until| until <= point.name.time_ms),
+        "the archive reaches only {}: give --until that time, or wait until `mqadmin archiveStatus` shows a later one",
+        time(point.name.time_ms)
+    );
     let log_bytes = pieces.iter().map(|it| (it.to - it.from) as u64).sum::<u64>();
     server.last_restore.change(|it| it.total_bytes = log_bytes + packs.iter().map(|it| it.bytes).sum::<u64>());
     prepare(broker, TopicConfig { topic_name: request.new_topic.clone(), ..config }).await?;
@@ -120,6 +126,16 @@ async fn prepare(broker: &Broker, wanted: TopicConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Their consumers have had the message. One of a lite topic appears in that of the new parent.
+fn without_old_light_queues(old: &str, parent: &str) -> String {
+    let mut new =
+        properties::retain(old, |name| ![light_queue::NAMES, light_queue::OFFSETS].contains(&name)).into_owned();
+    if let Some(queue) = light_queue::lite_topic(old).and_then(|name| light_queue::of_lite_topic(parent, name)) {
+        properties::push(&mut new, light_queue::NAMES, &queue);
+    }
+    new
+}
+
 struct Copier<'a> {
     server: &'a Server,
     request: &'a RestoreTopicRequest,
@@ -143,7 +159,8 @@ impl Copier<'_> {
         }
         self.next.insert(record.queue_id, record.physical_offset + 1);
         let (topic, store_host) = (self.request.new_topic.as_str().into(), self.server.broker.store_host);
-        self.batch.push(Message { topic, store_host, ..record.to_message() });
+        let properties = without_old_light_queues(record.properties, &self.request.new_topic);
+        self.batch.push(Message { topic, store_host, properties, ..record.to_message() });
         self.bytes += record.size;
         Ok(())
     }
@@ -158,5 +175,19 @@ impl Copier<'_> {
         }
         self.server.last_restore.change(|it| it.messages += batch.len() as u64);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restored_message_appears_in_no_light_queue_of_the_old_topic() {
+        let device = [("KEYS", "k"), (light_queue::NAMES, "%LMQ%device"), (light_queue::OFFSETS, "7")];
+        assert_eq!(without_old_light_queues(&properties::build(device), "new"), properties::build([("KEYS", "k")]));
+        let lite = properties::build([(light_queue::LITE_TOPIC, "a"), (light_queue::NAMES, "%LMQ%$old$a")]);
+        let restored = without_old_light_queues(&lite, "new");
+        assert_eq!(properties::get(&restored, light_queue::NAMES), Some("%LMQ%$new$a"));
     }
 }

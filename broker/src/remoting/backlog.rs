@@ -2,6 +2,8 @@
 //! BATON_MOVE_DEAD_LETTERS (31032) makes them fewer.
 
 use crate::wire::{Handled, HandledNow, json, later, refusal, refuse, success};
+use catalog::attributes::{HOUR_MS, reserved_ms};
+use messaging::consume::is_reader;
 use messaging::{Broker, Mastership};
 use proto::body::{Backlog, BacklogKind, BacklogPart};
 use proto::code::response;
@@ -19,6 +21,7 @@ pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
     let is_complete = broker.serves_pops() && has_read_log;
     let mut parts = unconsumed(broker);
     parts.extend(waiting(broker, &mastership));
+    parts.extend(reserved(broker));
     parts.retain(|part| part.messages > 0);
     Ok(json(&Backlog { log_end, is_complete, parts }))
 }
@@ -38,7 +41,9 @@ fn part(kind: BacklogKind, topic: &str, messages: i64) -> BacklogPart {
 fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
     let offsets = broker.catalog.read(|progress| progress.offsets().all());
     let mut readers = BTreeMap::<&str, Vec<&str>>::new();
-    for (topic, group) in offsets.keys().filter_map(|key| split_key(key)).filter(|it| !is_brokers_group(it.1)) {
+    let settings = broker.catalog.settings().clone();
+    let reads = |group: &str| !is_brokers_group(group) && is_reader(broker, &settings, group);
+    for (topic, group) in offsets.keys().filter_map(|key| split_key(key)).filter(|it| reads(it.1)) {
         readers.entry(topic).or_default().push(group);
     }
     let mut parts = Vec::new();
@@ -68,6 +73,17 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
         }
     }
     parts
+}
+
+/// What topics keep for longer than the log does.
+fn reserved(broker: &Broker) -> Vec<BacklogPart> {
+    let (settings, log_ms) = (broker.catalog.settings().clone(), broker.live().file_reserved_time as i64 * HOUR_MS);
+    let topics = settings.topics.iter().filter(|it| reserved_ms(it).is_some_and(|ms| ms > log_ms));
+    let of_topic = |topic: &str| {
+        let shown = |id| Some(broker.readable_bounds(topic, id)?.1 - broker.first_shown(topic, id));
+        part(BacklogKind::Reserved, topic, broker.readable_queues(topic).into_iter().filter_map(shown).sum())
+    };
+    topics.map(|it| of_topic(&it.topic_name)).collect()
 }
 
 /// The group's name follows the prefix. In the retry topic of a pop, a separator and the topic follow that.

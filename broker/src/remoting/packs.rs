@@ -43,8 +43,8 @@ pub(super) fn storage(server: &Arc<Server>, connection: &Arc<Connection>, comman
         return Ok(Reply::Now(json(&packs::watched_storage(server))));
     }
     blocking(&server.broker, LongWork::Statistics, connection, move |broker| {
-        let mut topics = broker.readable_topics();
-        topics.append(&mut usage::watched(broker));
+        let all = || broker.readable_topics().into_iter().chain(usage::watched(broker)).collect();
+        let topics = request.topic.map_or_else(all, |topic| [Arc::from(&*topic)].into());
         Ok(json(&packs::storage(&asked, usage::measure(broker, &topics, retention::full_disk(broker)))))
     })
 }

@@ -15,6 +15,7 @@ use proto::message::{Record, parse_offset_message_id, replace_store_host};
 use proto::remoting::Frame;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 use store::{FoundByKey, LogSlice, Store};
 
 /// Most messages with one key, as RocketMQ's `maxMsgsNumBatch`.
@@ -26,6 +27,8 @@ const MOST_BYTES: usize = 4 << 20;
 /// An index that lacks more bytes than this does not prove that a key is missing.
 /// A complete index counts its last message as lacking, and that is shorter.
 const INDEX_LAG: Offset = 32 << 20;
+/// How long messages that the log has wait for older ones with their key. The bucket may be away, or have years.
+const OLDER_ONES: Duration = Duration::from_secs(1);
 
 pub(super) fn by_key(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let (broker, request): (_, QueryMessageRequest) = (server.broker.clone(), header(&command)?);
@@ -39,12 +42,19 @@ pub(super) fn by_key(server: &Arc<Server>, connection: &Arc<Connection>, command
         let found = in_log.await?;
         let bytes: usize = found.messages.iter().map(|it| it.len()).sum();
         let room = (most - found.messages.len(), MOST_BYTES.saturating_sub(bytes));
-        if room.0 == 0 || room.1 == 0 || broker.pack_table().live(&request.topic).next().is_none() {
+        let is_enough = room.0 == 0 || room.1 == 0 || (is_unique && !found.messages.is_empty());
+        if is_enough || broker.pack_table().live(&request.topic).next().is_none() {
             return with_key(&broker, found, Vec::new());
         }
-        let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
-        let packed = broker.packed_by_key((&request.topic, &request.key), times, room).await;
-        with_key(&broker, found, packed.map_err(refusal)?)
+        let in_packs = async {
+            let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
+            broker.packed_by_key((&request.topic, &request.key), times, room).await
+        };
+        let packed = match found.messages.is_empty() {
+            true => in_packs.await.map_err(refusal)?,
+            false => tokio::time::timeout(OLDER_ONES, in_packs).await.ok().and_then(Result::ok).unwrap_or_default(),
+        };
+        with_key(&broker, found, packed)
     })
 }
 

@@ -17,7 +17,7 @@ pub(crate) async fn answer(service: &Service) -> (Headers, String) {
     let path = service.config.load().store_path();
     let disk = tokio::task::spawn_blocking(move || size(&path)).await.unwrap_or(0);
     gauges.one("dledger_disk_usage_bytes", "Size of controllerStorePath", disk as f64);
-    if let Some(sets) = service.monitor.query_all(snapshot::of_all).await {
+    if let Some(sets) = snapshot::in_service(&service.monitor, &service.raft).await {
         sets.iter().for_each(|it| service.metrics.show(&it.set.cluster, &it.set.name));
         broker_sets(&mut gauges, &sets);
     }

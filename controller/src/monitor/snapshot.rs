@@ -1,14 +1,19 @@
 //! The broker sets as this controller sees them, for status and metrics. A follower may be a moment behind. They are
 //! copied from the table and encoded elsewhere, so that the table's owner is not kept from elections.
 
-use super::task::Table;
+use super::task::{MonitorHandle, Table};
 use crate::liveness::ReplicaStatus;
 use crate::liveness::lag::Lag;
+use crate::raft::Raft;
 use crate::replicas::BrokerSet;
 use crate::replicas::explain::ElectionDelay;
 use proto::{BrokerId, Millis};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A leader that has lost its majority answers no read, and its status is wanted most then.
+const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct SetSnapshot {
     pub(crate) now: Millis,
@@ -26,7 +31,23 @@ pub(crate) struct ReplicaSnapshot {
     pub(crate) status: Option<ReplicaStatus>,
 }
 
-pub(crate) fn of_all(now: Millis, table: &Table) -> Vec<SetSnapshot> {
+/// Without the sets that are retired and stopped. Only the leader knows these, and alerts and console ask that one.
+pub(crate) async fn in_service(monitor: &MonitorHandle, raft: &Raft) -> Option<Vec<SetSnapshot>> {
+    let mut sets = monitor.query_all(of_all).await?;
+    let stopped = sets.iter().filter(|it| it.replicas.values().all(|replica| !replica.alive));
+    let mut stopped: Vec<_> = stopped.map(|it| it.set.clone()).collect();
+    if !stopped.is_empty() {
+        let retired = raft.read(move |state| {
+            stopped.retain(|set| state.declaration(&set.cluster).has_retired(&set.name));
+            stopped
+        });
+        let retired = tokio::time::timeout(READ_TIMEOUT, retired).await.ok().and_then(Result::ok).unwrap_or_default();
+        sets.retain(|it| !retired.iter().any(|set| set.name == it.set.name));
+    }
+    Some(sets)
+}
+
+fn of_all(now: Millis, table: &Table) -> Vec<SetSnapshot> {
     let seen_set = |(set, statuses): (&Arc<BrokerSet>, &BTreeMap<BrokerId, ReplicaStatus>)| {
         let replica = |id: &BrokerId| {
             let status = statuses.get(id);

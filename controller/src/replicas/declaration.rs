@@ -35,6 +35,10 @@ impl Declaration {
         self.entries.get(self.sequences.get(key)?)
     }
 
+    pub fn has_retired(&self, set: &str) -> bool {
+        self.get(&OpaqueEntry::key_of_set(set)).is_some_and(OpaqueEntry::retires_set)
+    }
+
     pub fn page(&self, after: DeclarationCursor) -> DeclarationPage {
         let after = if after.lineage == self.head.lineage { after.sequence } else { 0 };
         let (mut page, mut bytes) = (DeclarationPage { cursor: self.head, ..Default::default() }, 0);

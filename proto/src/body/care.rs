@@ -56,6 +56,8 @@ pub enum BacklogKind {
     Delayed,
     Timers,
     Transactions,
+    /// The topic's `reserve.time` keeps these for longer than the log does.
+    Reserved,
 }
 
 /// Answer to BATON_ARCHIVE_STATUS (31024) and BATON_VERIFY_ARCHIVE (31025). Times are in milliseconds since 1970.

@@ -21,6 +21,15 @@ impl OpaqueEntry {
         const FIELDS: usize = 48;
         self.key.len() + self.value.len() + FIELDS
     }
+
+    pub fn key_of_set(name: &str) -> String {
+        format!("set/{name}")
+    }
+
+    /// All that controllers understand of an entry, so that their alerts forget such a set.
+    pub fn retires_set(&self) -> bool {
+        &*self.value == r#"{"set":"retired"}"#
+    }
 }
 
 /// A place in the order in which the controllers have taken entries.

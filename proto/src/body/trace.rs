@@ -115,7 +115,7 @@ pub enum Fate {
     /// Pulled, and the group's offset is not beyond it. `behind` earlier messages are not committed either.
     Uncommitted {
         attempt: i32,
-        with: Recipient,
+        with: Option<Recipient>,
         behind: i64,
     },
     /// Popped, and not acknowledged. It comes again at `until_ms`.

@@ -214,6 +214,8 @@ header! {
     pub struct TopicStorageRequest {
         /// Only the topics with packs, a `reserve.time` or a `limit.storage`, as they were measured last.
         only_watched: Option<bool> = "onlyWatched",
+        /// Only this topic.
+        topic: Option<String> = "topic",
     }
     /// BATON_RESTORE_TOPIC (31072) and BATON_RESTORE_STATUS (31073).
     pub struct RestoreTopicRequest {

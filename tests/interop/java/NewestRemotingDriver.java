@@ -1,13 +1,16 @@
-// Adds to RemotingDriver what came after 4.3.0: pop, lite pull, and request-reply.
+// Adds to RemotingDriver what came after 4.3.0: pop, lite pull, request-reply and users.
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.remoting.RPCHook;
 
 public class NewestRemotingDriver extends RemotingDriver {
     public static void main(String[] args) {
@@ -38,8 +41,13 @@ public class NewestRemotingDriver extends RemotingDriver {
         return "";
     }
 
+    @Override RPCHook signer() {
+        return has("user") ? new AclClientRPCHook(new SessionCredentials(get("user"), get("secret"))) : null;
+    }
+
     @Override void configure(ClientConfig client) {
         super.configure(client);
+        client.setUseTLS(has("tls"));
         if (has("routes")) client.setPollNameServerInterval(millis("routes"));
         if (has("lookup")) client.setMqClientApiTimeout(millis("lookup"));
     }

@@ -10,9 +10,11 @@ import java.util.function.Function;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
+import org.apache.rocketmq.remoting.RPCHook;
 
 public class RemotingDriver implements TransactionListener {
     static final Map<String, DefaultMQProducer> PRODUCERS = new ConcurrentHashMap<>();
@@ -49,9 +51,9 @@ public class RemotingDriver implements TransactionListener {
 
     String run() throws Exception {
         switch (get("do")) {
-            case "producer" -> start(new DefaultMQProducer(get("group")));
+            case "producer" -> start(new DefaultMQProducer(get("group"), signer()));
             case "transactional" -> {
-                var producer = new TransactionMQProducer(get("group"));
+                var producer = new TransactionMQProducer(get("group"), signer());
                 producer.setTransactionListener(this);
                 start(producer);
             }
@@ -79,6 +81,10 @@ public class RemotingDriver implements TransactionListener {
         return "";
     }
 
+    RPCHook signer() {
+        return null;
+    }
+
     /** Each client has a name, and so connections, of its own, as if it had a process of its own. */
     void configure(ClientConfig client) {
         client.setNamesrvAddr(get("endpoints"));
@@ -95,7 +101,7 @@ public class RemotingDriver implements TransactionListener {
     }
 
     DefaultMQPushConsumer consumer() throws Exception {
-        var consumer = new DefaultMQPushConsumer(get("group"));
+        var consumer = new DefaultMQPushConsumer(get("group"), signer(), new AllocateMessageQueueAveragely());
         configure(consumer);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(get("topic"), fields.getOrDefault("tag", "*"));

@@ -28,6 +28,7 @@
 //! | in 5.5 `request`, whose answer is the reply | topic, body, timeout | |
 //!
 //! In 5.5 each client also takes `routes`, the time between two lookups of its routes, and `lookup`, their timeout.
+//! Producers and push consumers also take `user`, `secret` and `tls`.
 //!
 //! For each message that a client receives or is asked about, the program prints the client and a [`Delivery`]. A push
 //! consumer fails the body `bad`, and takes 10 s for `slow`. A check commits the bodies that begin with `good`.

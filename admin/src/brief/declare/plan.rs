@@ -55,7 +55,7 @@ pub(super) fn of(file: &ClusterFile, cluster: &Cluster, prunes: bool) -> anyhow:
         planner.groups();
         planner.topics();
     }
-    for (set, tables) in cluster.sets.iter().filter(|_| prunes) {
+    for (set, tables) in cluster.sets.iter().chain(&cluster.retiring).filter(|_| prunes) {
         Planner { file, cluster, set, tables, plan: &mut plan }.prune();
     }
     let mut seen = BTreeSet::new();
@@ -196,7 +196,9 @@ impl Planner<'_> {
 
     fn prune(&mut self) {
         let Planner { file, cluster, set, tables, .. } = *self;
-        let placed = file.topics.iter().filter(|topic| topic.config(set, None).is_some());
+        // No entry can name a set that retires, and its groups have yet to read it.
+        let retires = cluster.retiring.contains_key(set);
+        let placed = file.topics.iter().filter(|topic| retires || topic.config(set, None).is_some());
         let placed: BTreeSet<&String> = placed.map(|topic| &topic.name).collect();
         for topic in tables.topics.keys().filter(|name| !placed.contains(name)) {
             self.plan.pruned_topics.entry(topic.clone()).or_default().push((set.to_owned(), tables.master.clone()));

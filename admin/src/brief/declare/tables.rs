@@ -15,6 +15,8 @@ pub(super) struct Cluster {
     pub summary: DeclarationSummary,
     /// By name, without those that retire.
     pub sets: BTreeMap<String, Tables>,
+    /// They get nothing new, and lose what is pruned.
+    pub retiring: BTreeMap<String, Tables>,
 }
 
 #[derive(Default)]
@@ -38,15 +40,17 @@ impl Cluster {
             _ => bail!("the nameservers know {}: name one with --cluster", known.join(", ")),
         };
         let declared = admin.declared_sets(info, name).await;
-        let retires = |set: &&String| declared.get(*set) >= Some(&SetState::Retiring);
+        let is_retired = |set: &&String| declared.get(*set) == Some(&SetState::Retired);
         let mut cluster = Cluster { name: name.to_owned(), ..Cluster::default() };
-        for set in info.cluster_addr_table[name].iter().chain(declared.keys()).filter(|set| !retires(set)) {
+        for set in info.cluster_addr_table[name].iter().chain(declared.keys()).filter(|set| !is_retired(set)) {
             let master = info.broker_addr_table.get(set).and_then(|set| set.broker_addrs.get(&MASTER_ID));
             let master = master.with_context(|| format!("broker set {set} has no master now"))?;
             if !cluster.sets.contains_key(set) {
                 cluster.add(admin, set, master).await?;
             }
         }
+        let retires = |set: &String, _: &mut Tables| declared.get(set) == Some(&SetState::Retiring);
+        cluster.retiring = cluster.sets.extract_if(.., retires).collect();
         Ok(cluster)
     }
 

@@ -5,7 +5,7 @@ import { Chart } from "./chart.js";
 import { cluster, failovers } from "./cluster.js";
 import { sendDialog } from "./dialogs.js";
 import { button, card, empty, facts, h, heading, link, table, without } from "./dom.js";
-import { ago, count, rate } from "./format.js";
+import { ago, bytes, count, rate } from "./format.js";
 import { GROUP_COLUMNS } from "./groups.js";
 import { listing } from "./listing.js";
 import { deadLettersOf, messages } from "./messages.js";
@@ -47,7 +47,7 @@ export function topic(parameters) {
       list.render(details),
       h("div.stack",
         chart.render(failovers(), null, without(details)), !group && readers(details), queues(details),
-        details.settings.map(settings))),
+        details.storage.map(storage), details.settings.map(settings))),
   ];
   return { title: name, load, render };
 }
@@ -67,6 +67,15 @@ function queues({ offsets, queues }) {
     ["First offset", ([, at]) => count(at.minOffset), "number"],
     ["End", ([, at]) => count(at.maxOffset), "number"],
   ], offsets)), ofTotal(offsets.length, queues));
+}
+
+function storage({ set, keptFor, figures }) {
+  return card(`Storage on ${set}`, facts([
+    ["In the log", `about ${bytes(figures.logBytes)}`],
+    ["In packs on the replicas", bytes(figures.localPackBytes)],
+    ["In packs in the archive", bytes(figures.archivedPackBytes)],
+    ["Kept for", keptFor],
+  ]));
 }
 
 function settings({ set, config }) {

@@ -370,11 +370,14 @@ impl<'a> Finder<'a> {
     async fn tracks(&self, message: &MessageView) -> anyhow::Result<Vec<Track>> {
         let (admin, address) = (self.admin, self.address(message)?);
         let (topic, position) = (message.topic.clone(), Some(message.physical_offset));
-        if let Ok(Traces { messages, .. }) = admin.trace(address, &TraceRequest { topic, key: None, position }).await
-            && let Some(trace) = messages.first()
-        {
-            return Ok(trace.groups.iter().map(|it| Track::traced(it, &TimeZone::system())).collect());
-        }
+        let doubt = match admin.trace(address, &TraceRequest { topic, key: None, position }).await {
+            Ok(Traces { messages, .. }) => match messages.first() {
+                Some(it) => return Ok(it.groups.iter().map(|it| Track::traced(it, &TimeZone::system())).collect()),
+                None => None,
+            },
+            Err(error) if error.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => None,
+            Err(error) => Some(format!("the group is beyond it, but it may have failed: {error}")),
+        };
         // RocketMQ's brokers, and those without an index, tell only the groups' offsets.
         let mut tracks = Vec::new();
         for group in admin.topic_consumed_by(address, &message.topic).await?.group_list {
@@ -384,7 +387,10 @@ impl<'a> Finder<'a> {
                 };
                 // Groups without progress have consumed nothing.
                 let progress = or_empty(admin.consume_stats(address, &group, Some(&message.topic)).await)?;
-                Ok(Track::of(&group, message_details::kind(message, &connection, &progress)))
+                Ok(match message_details::kind(message, &connection, &progress) {
+                    "CONSUMED" if doubt.is_some() => Track { why: doubt.clone(), ..Track::of(&group, "UNKNOWN") },
+                    kind => Track::of(&group, kind),
+                })
             };
             let unknown = |error: AdminError| Track { why: Some(error.to_string()), ..Track::of(&group, "UNKNOWN") };
             tracks.push(track.await.unwrap_or_else(unknown));

@@ -36,6 +36,7 @@ pub(super) const RETIRE: Command = Command {
         Opt::value("w", "within", "give up after so long, e.g. 90s, 10m, 2h").or("10m"),
         Opt::value("r", "routeAge", "how long producers keep a route; RocketMQ's read it every 30 s").or("35s"),
         Opt::flag("u", "ignoreUnread", "do not wait for topics in which no group has an offset"),
+        Opt::flag("e", "ignoreReserved", "do not wait for the end of a topic's reserve.time"),
         Opt::flag("k", "keep", "end a retirement: the set serves again"),
         Opt::flag("l", "lost", "the set is gone for good, with all that it holds: retire it at once"),
     ],
@@ -133,6 +134,7 @@ async fn backlog(context: &Context, given: &Given) -> anyhow::Result<Backlog> {
     let master = master_of(set_in(&cluster, given.required("b"))?)?;
     let mut backlog: Backlog = context.admin.body(master, Frame::request(request::BATON_BACKLOG)).await?;
     backlog.parts.retain(|part| part.kind != BacklogKind::Unread || is_dead_letters(part) || !given.has("u"));
+    backlog.parts.retain(|part| part.kind != BacklogKind::Reserved || !given.has("e"));
     Ok(backlog)
 }
 
@@ -194,6 +196,7 @@ fn give_up(context: &Context, name: &str, parts: &[BacklogPart]) -> anyhow::Resu
         BacklogKind::Delayed => "delays and retries",
         BacklogKind::Timers => "timers",
         BacklogKind::Transactions => "open transactions",
+        BacklogKind::Reserved => "reserve.time",
     };
     context
         .show(PARTS.page(parts.iter().map(|part| cells![held_by(part.kind), part.topic, part.group, part.messages])))?;

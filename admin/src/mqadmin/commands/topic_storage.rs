@@ -35,7 +35,7 @@ pub(super) const RESTORE: Command = Command {
         Opt::value("c", "clusterName", "all sets of this cluster").one_of_group(),
         Opt::value("t", "topic", "the topic in the archive").required(),
         Opt::value("to", "to", "the topic that gets the messages").required(),
-        Opt::value("until", "until", "as it was at this time: yyyy-MM-dd#HH:mm:ss:SSS, or milliseconds since 1970"),
+        Opt::value("until", "until", "as it was at this time, such as -1h or 2027-01-04T09:05:00Z"),
     ],
     action: Action::of(&[request::BATON_RESTORE_TOPIC, request::BATON_RESTORE_STATUS], &restore),
 };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub enum Agreement<T> {
     Agreed(T),
     /// Sets have brought different values along. Each keeps its own, and records it here. That ends when they are all
-    /// equal, or when an operator changes the value.
+    /// equal, or when an operator changes a user, a policy or a group.
     Differs(BTreeMap<String, T>),
 }
 
@@ -23,6 +23,10 @@ impl<T: Clone + PartialEq> Agreement<T> {
 
     pub fn agreed(&self) -> Option<&T> {
         if let Agreement::Agreed(value) = self { Some(value) } else { None }
+    }
+
+    pub(crate) fn disputed(&self) -> impl Iterator<Item = &T> {
+        self.values().into_iter().filter(|_| self.agreed().is_none())
     }
 
     pub(super) fn values(&self) -> Vec<&T> {

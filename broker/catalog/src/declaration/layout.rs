@@ -122,7 +122,9 @@ impl Declaration {
             let Some(mut closed) = known.or_else(|| Some(Closed { ends: own.ends(name)?, ..Closed::default() })) else {
                 break;
             };
-            closed.ends.retain(|queue_id, end| own.first(name, *queue_id) < *end);
+            // No group could ever finish a queue that is closed to readers.
+            let readable = topic.placements.get(set).map_or(0, |placement| placement.read);
+            closed.ends.retain(|queue_id, end| *queue_id < readable && own.first(name, *queue_id) < *end);
             match closed.ends.is_empty() {
                 true => closed.finished.clear(),
                 false => closed.finished.extend(own.finished(name, &closed.ends)),

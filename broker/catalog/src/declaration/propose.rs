@@ -1,4 +1,4 @@
-//! What an operator's change writes into the declaration. It settles what the sets have disagreed about.
+//! What an operator's change writes into the declaration.
 
 use super::users::policy;
 use super::{Agreement, Declaration, Entry, Group, Kind, OwnUsers, Placement, Value, without_facts};
@@ -16,8 +16,12 @@ pub enum Reach {
 /// The set records its queues once it has them, so that nobody sends to them earlier.
 pub fn put_topic(declaration: &Declaration, set: &str, config: &TopicConfig, reach: Option<Reach>) -> Option<Entry> {
     let mut topic = declaration.topic(&config.topic_name).cloned().unwrap_or_default();
-    topic.attributes = Agreement::Agreed(config.attributes.clone());
-    if declaration.placements(&topic).next().is_none() {
+    let is_new = declaration.placements(&topic).next().is_none();
+    // In a dispute this set's attributes would erase those of others. It ends when the sets record equal ones.
+    if is_new || topic.attributes.agreed().is_some() {
+        topic.attributes = Agreement::Agreed(config.attributes.clone());
+    }
+    if is_new {
         topic.placements.insert(set.to_owned(), Placement::of(config));
     }
     topic.on_every_set = match reach {
@@ -60,7 +64,7 @@ pub fn change_user(settings: &Settings, own: &OwnUsers, change: &auth::Change) -
     let user = declaration.revised(Kind::User, name, Some(user));
     let acl = declaration.revised(Kind::Policy, name, Some(Value::Policy(Agreement::Agreed(policy(&next, name)))));
     let entries = match change {
-        CreateUser(_) if settings.directory.user(name).is_none() => [user, acl],
+        CreateUser(_) if declaration.policy(name).values().iter().all(|it| it.is_none()) => [user, acl],
         DeleteUser(_) => [user, acl],
         CreateUser(_) | UpdateUser(_) => [user, None],
         _ => [None, acl],

@@ -54,7 +54,8 @@ impl Recorder<'_> {
         group.settings = group.settings.with(set, without_facts(own), insists, &declaration.members());
         group.begins_at = group.begins_at.min(own.begins_at);
         let known = group.reads.remove(set).unwrap_or_default();
-        let since = |topic: String| (known.get(&topic).copied().unwrap_or(now_ms), topic);
+        // A new group has begun at its creation, and so it does in a set that is down now.
+        let since = |topic: String| (known.get(&topic).copied().or(own.begins_at).unwrap_or(now_ms), topic);
         let read = read.into_iter().take(MOST_READ).map(since).map(|(since, topic)| (topic, since));
         group.reads.insert(set.to_owned(), read.collect());
         group.reads.retain(|set, topics| !topics.is_empty() && !declaration.is_retired(set));

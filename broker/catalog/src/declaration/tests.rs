@@ -146,6 +146,61 @@ fn a_set_that_brings_tables_along_widens_no_right() {
 }
 
 #[test]
+fn a_user_that_is_created_in_a_further_set_keeps_its_policies_in_the_first() {
+    let mut cluster = Cluster::of(&["a", "b"]);
+    let acl = r#"{"subject": "User:shop", "policies": [{"policyType": "Custom", "entries": [
+        {"resource": "Topic:T", "actions": ["Pub"], "decision": "Allow"}]}]}"#;
+    let acl = auth::Change::PutAcl(serde_json::from_str(acl).unwrap());
+    cluster.change("a", [create_user("first"), acl].map(Change::Directory));
+    ["a", "b"].into_iter().for_each(|set| cluster.settle_users(set, true));
+    cluster.write(propose::change_user(&cluster.0["b"], &OwnUsers::default(), &create_user("first")));
+    ["a", "b"].into_iter().for_each(|set| cluster.settle_users(set, false));
+    assert_eq!(cluster.password("b"), Some("first"));
+    assert!(users::policy(&cluster.0["a"].directory, "shop").is_some());
+}
+
+#[test]
+fn other_queues_in_one_set_erase_no_attribute_of_another() {
+    let mut cluster = Cluster::of(&["a", "b", "new"]);
+    cluster.place_fifo_topic("a");
+    cluster.change("b", [Change::PutTopic(topics::derived("T".into(), 1))]);
+    for set in ["b", "a"] {
+        cluster.write(Recorder { set, settings: &cluster.0[set], insists: true }.topic("T", &TenMessages(&[])));
+    }
+    cluster.write(propose::put_topic(cluster.declaration(), "b", &topics::derived("T".into(), 16), None));
+    assert!(follow::topic(&cluster.0["a"], "a", "T").is_none());
+    assert!(cluster.0["new"].attributes("T").is_some_and(is_fifo_type));
+}
+
+#[test]
+fn a_queue_that_is_closed_to_readers_holds_no_new_group_up() {
+    let mut cluster = Cluster::of(&["a", "b"]);
+    ["a", "b"].into_iter().for_each(|set| cluster.place_fifo_topic(set));
+    let closed =
+        TopicConfig { read_queue_nums: 0, write_queue_nums: 0, ..cluster.0["a"].topics.config("T").unwrap().clone() };
+    cluster.change("a", [Change::PutTopic(closed)]);
+    for _ in 0..2 {
+        cluster.record_topic("a", &[]);
+        cluster.record_topic("b", &["new"]);
+    }
+    assert_eq!(cluster.declaration().barrier(cluster.topic(), "b", 0, "new"), None);
+}
+
+#[test]
+fn a_new_group_is_owed_all_since_its_creation_also_by_a_set_that_was_down() {
+    let mut cluster = Cluster::of(&["a", "b"]);
+    let group = SubscriptionGroupConfig { group_name: "G".into(), ..Default::default() };
+    cluster.write(propose::put_group(&cluster.0["a"], &group, 1_000));
+    cluster.change("a", follow::group(&cluster.0["a"], "G"));
+    cluster.write(Recorder { set: "a", settings: &cluster.0["a"], insists: false }.group(
+        "G",
+        ["T".into()].into(),
+        9_000,
+    ));
+    assert_eq!(cluster.declaration().group("G").unwrap().reads_elsewhere_since("b", "T"), Some(1_000));
+}
+
+#[test]
 fn a_deleted_user_does_not_come_back_with_a_set() {
     let mut cluster = Cluster::of(&["a", "b"]);
     cluster.change("b", [Change::Directory(create_user("old"))]);

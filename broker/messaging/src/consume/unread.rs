@@ -139,7 +139,7 @@ fn is_free_to_expire(broker: &Broker, settings: &Settings, topic: &str, position
 }
 
 /// Whether messages are kept for a group that has offsets.
-pub(crate) fn is_reader(broker: &Broker, settings: &Settings, group: &str) -> bool {
+pub fn is_reader(broker: &Broker, settings: &Settings, group: &str) -> bool {
     !is_system_group(group) && existing_group(&broker.config, settings, group).is_some()
 }
 

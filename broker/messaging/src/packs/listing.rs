@@ -3,6 +3,7 @@
 use super::plan::Keepers;
 use crate::broker::Broker;
 use crate::consume::unread::{UnreadMessages, expires_unread, is_reader};
+use crate::disk_space;
 use crate::error::ChangeError;
 use crate::mastership::Mastership;
 use catalog::{CatalogError, NotReplicated, Pack, PackState, PackTable, attributes};
@@ -77,6 +78,7 @@ pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
         }
     }
     let mut unneeded = Vec::new();
+    let is_almost_full = disk_space::space(&broker.config.root()).is_almost_full(&broker.live());
     for topic in table.topics() {
         let (config, deleted) = (settings.topics.config(topic), settings.topics.deleted());
         let is_undeleting = deleted.undeleted.get(topic).is_some_and(|it| it.pending.is_some());
@@ -87,6 +89,7 @@ pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
             reserved_ms: config.and_then(attributes::reserved_ms),
             keeps_all: config.is_none() || is_undeleting || has_dead_letters,
             can_be_undeleted: is_undeleting || deleted.of(topic).next().is_some(),
+            needs_room: is_almost_full && !is_undeleting,
         };
         unneeded.extend(table.of(topic).filter(|it| !it.is_dropped() && !keepers.keep(it, now_ms, log_min)).cloned());
     }

@@ -18,6 +18,8 @@ pub struct Keepers {
     /// Whether nothing tells who needs its messages. So it is with dead letters that no group reads.
     pub keeps_all: bool,
     pub can_be_undeleted: bool,
+    /// The room on the store's disk is worth more than an undeletion, as it is for the log's files.
+    pub needs_room: bool,
 }
 
 impl Keepers {
@@ -25,7 +27,7 @@ impl Keepers {
     pub fn keep(&self, pack: &Pack, now_ms: i64, log_min: Offset) -> bool {
         match pack.state {
             PackState::Dropped(_) => false,
-            PackState::Hidden => self.can_be_undeleted,
+            PackState::Hidden => self.can_be_undeleted && (!self.needs_room || pack.history.is_some()),
             PackState::Live => {
                 // Its file may be deleted at any moment, because the pack is there.
                 pack.log.end > log_min
@@ -63,6 +65,7 @@ mod tests {
         let hidden = Pack { state: PackState::Hidden, ..pack.clone() };
         assert!(!unread(2, 0).keep(&hidden, 2_000, 100), "these are the groups of a new topic");
         assert!(Keepers { can_be_undeleted: true, ..Keepers::default() }.keep(&hidden, 2_000, 100));
+        assert!(!Keepers { can_be_undeleted: true, needs_room: true, ..Keepers::default() }.keep(&hidden, 2_000, 100));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::plan::{fills_disk, has_unread};
 use crate::broker::Broker;
 use crate::consume::unread::UnreadMessages;
 use catalog::attributes::{self, Limits};
+use catalog::{Pack, PackState};
 use proto::body::TopicStorage;
 use proto::light_queue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,8 +38,10 @@ pub fn measure(broker: &Broker, topics: &BTreeSet<Arc<str>>, full_disk: Option<u
         }
     }
     let of_topic = |topic: &Arc<str>| {
-        let packs = |is_local| table.of(topic).filter(move |it| !it.is_dropped() && it.history.is_none() == is_local);
         let config = settings.topics.config(topic);
+        // A topic does not answer for a deleted one of its name.
+        let counts = |pack: &Pack| if config.is_some() { pack.state == PackState::Live } else { !pack.is_dropped() };
+        let packs = |is_local| table.of(topic).filter(move |it| counts(it) && it.history.is_none() == is_local);
         TopicStorage {
             topic: topic.to_string(),
             log_bytes: log_bytes(&broker.store, topic),

@@ -16,7 +16,7 @@ pub(super) struct Facts {
     pub client_ids: BTreeMap<String, String>,
     /// Whether the group's present filter wants the message, if that is known.
     pub is_wanted: Option<bool>,
-    /// The index has no message without id and key.
+    /// The index has no message without id and key, and a retry or dead letter may have been deleted, or have expired.
     pub can_find_copies: bool,
     pub broadcasts: bool,
 }
@@ -40,9 +40,18 @@ pub(super) struct Place {
     /// Set if this message is one of them.
     pub in_flight: Option<InFlight>,
     pub held_up_by: Option<String>,
+    /// Where the group's last read of the queue has ended, if this broker has served one.
+    pub fetched_to: Option<i64>,
 }
 
 impl Copy {
+    /// Splits off what has happened to the message itself after its last copy was made, as after a reset.
+    pub(super) fn read_again_after(&mut self, copied_ms: i64) -> Option<Copy> {
+        let is_again = |read: Read| matches!(read, Read::Pulled(_) | Read::Popped(..) | Read::Rewound);
+        let first = self.reads.iter().position(|(at_ms, read)| *at_ms > copied_ms && is_again(*read))?;
+        Some(Copy { record: self.record.clone(), reads: self.reads.split_off(first), ..*self })
+    }
+
     fn is_in_queue(&self) -> bool {
         self.due_ms.is_none() && !self.is_dead_letter
     }
@@ -56,7 +65,7 @@ impl Copy {
         self.reads.iter().filter_map(|(at_ms, read)| match read {
             Read::Pulled(by) => Some((*at_ms, *by, self.attempt())),
             Read::Popped(by, earlier) => Some((*at_ms, *by, self.attempt().saturating_add(*earlier))),
-            Read::Filtered | Read::Skipped(_) => None,
+            Read::Filtered | Read::Skipped(_) | Read::Abandoned | Read::Rewound => None,
         })
     }
 }
@@ -69,6 +78,7 @@ impl Facts {
             let next = self.copies.get(index + 1);
             if copy.is_dead_letter {
                 add(Some(copy.record.stored_ms), TraceEvent::DeadLetter);
+                let next = next.filter(|it| it.record.position > copy.record.position);
                 next.inspect(|it| add(Some(it.record.stored_ms), TraceEvent::SentAgain { id: it.record.id() }));
             }
             // The broker itself pops a retry that is one too many, to make the dead letter. No consumer gets it.
@@ -96,7 +106,7 @@ impl Facts {
 
     pub(super) fn fate(&self) -> Fate {
         let Some(last) = self.copies.last() else { return Fate::Passed };
-        let (Place { committed, next_pop, in_flight, held_up_by }, attempt) = (&self.place, last.attempt());
+        let (Place { committed, next_pop, in_flight, held_up_by, fetched_to }, attempt) = (&self.place, last.attempt());
         if last.is_dead_letter {
             return Fate::DeadLetter;
         }
@@ -115,7 +125,12 @@ impl Facts {
         let behind = next.map_or(0, |next| offset - next);
         match (read, next) {
             (_, Some(next)) if offset < next => self.passed(last),
-            (Some(Read::Pulled(by)), _) => Fate::Uncommitted { attempt, with: self.recipient(by), behind },
+            (Some(Read::Pulled(by)), _) => Fate::Uncommitted { attempt, with: Some(self.recipient(by)), behind },
+            // The record of the pull is forgotten, because the consumer has gone on with other messages.
+            (None, Some(_)) if next_pop.is_none() && fetched_to.is_some_and(|to| offset < to) => match self.is_wanted {
+                Some(false) => Fate::Filtered { is_inferred: true },
+                _ => Fate::Uncommitted { attempt, with: None, behind },
+            },
             (Some(Read::Filtered), _) if self.is_wanted != Some(true) => Fate::Filtered { is_inferred: false },
             (_, None) => Fate::NotBegun,
             _ => Fate::Waiting { attempt, behind, held_up_by: held_up_by.clone() },
@@ -126,9 +141,11 @@ impl Facts {
     fn passed(&self, last: &Copy) -> Fate {
         let is_retry = self.copies.len() > 1;
         // A read passes what the store has lost, and notes that first.
-        let skip = last.reads.iter().rev().find(|it| it.1 != Read::Filtered).map(|it| it.1);
+        let skip = last.reads.iter().rev().take_while(|it| it.1 != Read::Rewound).find(|it| it.1 != Read::Filtered);
+        let skip = skip.map(|it| it.1);
         match (skip.or(last.reads.last().map(|it| it.1)), self.is_wanted) {
             (Some(Read::Skipped(reason)), _) => Fate::Skipped { reason },
+            (Some(Read::Abandoned | Read::Rewound), _) => Fate::Passed,
             (Some(Read::Filtered), _) => Fate::Filtered { is_inferred: false },
             (None, Some(false)) if !is_retry => Fate::Filtered { is_inferred: true },
             _ if !self.can_find_copies => Fate::Passed,

@@ -56,6 +56,12 @@ pub(super) fn trace(
             break;
         }
     }
+    let last = records.last().unwrap_or(&message);
+    let (position, copied_ms) = (last.position, last.stored_ms);
+    let mut places = retry_topics(broker, group, topic).into_iter().chain([retry_topic(group), dlq_topic(group)]);
+    let can_find_copies = message.index_key().is_some()
+        && !search.is_below_log(position)
+        && !places.any(|it| search.is_deleted(&it, position));
     let copy = |record: Stored| Copy {
         reads: broker.reads.of(reader(group, &record), record.offset, record.stored_ms),
         due_ms: record.due_ms(&broker.delay_levels),
@@ -63,7 +69,13 @@ pub(super) fn trace(
         is_pop_retry: pop::popped_topic(group, &record.topic).is_some(),
         record,
     };
-    let copies = records.into_iter().map(copy).collect();
+    let mut copies: Vec<Copy> = records.into_iter().map(copy).collect();
+    if let [original, _, ..] = &mut copies[..]
+        && let Some(again) = original.read_again_after(copied_ms)
+    {
+        place = Some(place_of(search, group, &message)?);
+        copies.push(again);
+    }
     let clients = broker.clients.lock();
     let consumers = clients.consumers(group);
     let members = consumers.map(|it| it.members()).unwrap_or_default();
@@ -75,7 +87,7 @@ pub(super) fn trace(
         place: place.unwrap_or_default(),
         client_ids: members.into_iter().map(|(_, it)| (it.address.to_string(), it.id.to_string())).collect(),
         is_wanted: subscription.and_then(|it| wants(&it, &message)),
-        can_find_copies: message.index_key().is_some(),
+        can_find_copies,
         broadcasts,
     };
     let is_online = !facts.client_ids.is_empty();
@@ -165,9 +177,10 @@ fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, 
         let mut runs = popped.iter().flat_map(|it| &it.in_flight);
         let in_flight = runs.find_map(|run| run.within(&(*offset..offset + 1))).map(|run| run.message);
         let is_locked = || progress.locks().is_group_locked(monotonic_ms(), group);
-        let place = Place { committed, next_pop: popped.map(|it| it.next), in_flight, held_up_by: None };
+        let place = Place { committed, next_pop: popped.map(|it| it.next), in_flight, ..Place::default() };
         (place, popped.map_or_else(is_locked, |it| it.orderly))
     });
+    place.fetched_to = broker.statistics.fetched.fetched_to(topic, group, *queue_id);
     if let Some(head) = place.committed.filter(|it| is_held_up && it < offset && record.destination() == topic) {
         place.held_up_by = search.in_queue(topic, *queue_id, head)?.map(|it| it.id());
     }

@@ -47,6 +47,10 @@ pub(super) enum Read {
     Popped(SocketAddr, i32),
     Filtered,
     Skipped(SkipReason),
+    /// An operator has moved the group beyond a message that it had fetched, and may have finished.
+    Abandoned,
+    /// An operator has moved the group back, so that it gets the message again.
+    Rewound,
 }
 
 impl Default for RecentReads {
@@ -80,6 +84,16 @@ impl RecentReads {
 
     pub(crate) fn skipped(&self, reader: Reader<'_>, offsets: Range<i64>, reason: SkipReason) {
         self.add(reader, offsets, None, Read::Skipped(reason));
+    }
+
+    /// An operator moves a group from `from` to `to`. It has fetched the messages before `fetched_to`.
+    pub(crate) fn reset(&self, reader: Reader<'_>, Range { start: from, end: to }: Range<i64>, fetched_to: i64) {
+        for (offsets, what) in [(from..to.min(fetched_to), Read::Abandoned), (to..from.max(fetched_to), Read::Rewound)]
+        {
+            if !offsets.is_empty() {
+                self.add(reader, offsets, None, what);
+            }
+        }
     }
 
     fn read(&self, reader: Reader<'_>, offsets: Range<i64>, delivered: impl ExactSizeIterator<Item = i64>, what: Read) {

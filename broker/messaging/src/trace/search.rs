@@ -10,6 +10,7 @@ use proto::message::Record;
 use proto::topic::TRANS_OP_HALF_TOPIC;
 use std::cell::Cell;
 use std::ops::Range;
+use tokio::runtime::Handle;
 
 /// Records with one key in one topic. Sixteen retries leave as many in the delay topic, for each group.
 const MOST_COPIES: usize = 512;
@@ -17,6 +18,10 @@ const MOST_COPIES: usize = 512;
 const MOST_RECORDS: usize = 50_000;
 /// Entries of a queue in which a record is looked for that the index does not have.
 const MOST_SCANNED: i64 = 1_024;
+/// Of the messages that one search copies out of packs.
+const MOST_PACKED_BYTES: usize = 16 << 20;
+/// Another master may have stored a copy.
+const CLOCKS_DIFFER_MS: i64 = 3_600_000;
 /// An index that lacks more bytes does not prove that there is no copy.
 const INDEX_LAG: Offset = 32 << 20;
 
@@ -50,23 +55,62 @@ impl<'a> Search<'a> {
         }
         self.count(found.messages.len())?;
         self.is_cut.set(self.is_cut() || found.is_incomplete || found.messages.len() == MOST_COPIES);
-        Ok(found.messages.iter().filter_map(|it| Record::decode(it).ok()).map(|it| Stored::of(&it)).collect())
+        let found = found.messages.iter().filter_map(|it| Record::decode(it).ok()).map(|it| Stored::of(&it));
+        Ok(found.filter(|it| !self.is_deleted(it.destination(), it.position)).collect())
+    }
+
+    /// Like [`Search::by_key`], below the log.
+    pub(super) fn packed_by_key(&self, topic: &str, key: &str, since_ms: i64) -> Result<Vec<Stored>, OperationError> {
+        if !self.has_packs(topic) {
+            return Ok(Vec::new());
+        }
+        let search = self.broker.packed_by_key((topic, key), since_ms..=i64::MAX, (MOST_COPIES, MOST_PACKED_BYTES));
+        let found = Handle::current().block_on(search)?;
+        self.count(found.len())?;
+        let mut found: Vec<_> =
+            found.iter().filter_map(|it| Record::decode(it).ok()).map(|it| Stored::of(&it)).collect();
+        found.sort_by_key(|it| it.position);
+        Ok(found)
+    }
+
+    pub(super) fn leave_packs_out(&self, topic: &str) {
+        self.is_cut.set(self.is_cut() || self.has_packs(topic));
+    }
+
+    fn has_packs(&self, topic: &str) -> bool {
+        self.broker.pack_table().live(topic).any(|it| self.is_below_log(it.log.start))
+    }
+
+    /// Whether the topic was deleted since the log ended at `position`.
+    pub(super) fn is_deleted(&self, topic: &str, position: Offset) -> bool {
+        position < self.broker.store.deleted_below(topic)
+    }
+
+    pub(super) fn is_below_log(&self, position: Offset) -> bool {
+        position < self.broker.store.min_offset()
     }
 
     /// The records in `topic` that have this message's id.
     pub(super) fn copies(&self, topic: &str, of: &Stored) -> Result<Vec<Stored>, OperationError> {
         let Some(key) = of.index_key() else { return Ok(Vec::new()) };
         let mut found = self.by_key(topic, key)?;
+        if self.is_below_log(of.position) {
+            found.splice(..0, self.packed_by_key(topic, key, of.stored_ms - CLOCKS_DIFFER_MS)?);
+        }
         found.retain(|it| if of.unique_key().is_some() { it.unique_key() == Some(key) } else { it.is_same_send(of) });
         Ok(found)
     }
 
     /// Only a confirmed record, because others may still be cut (S3).
-    pub(super) fn at(&self, position: Offset) -> Result<Option<Stored>, OperationError> {
+    pub(super) fn at(&self, topic: &str, position: Offset) -> Result<Option<Stored>, OperationError> {
         let store = &self.broker.store;
+        if self.is_below_log(position) && self.has_packs(topic) {
+            let found = Handle::current().block_on(self.broker.packed_message_at(position, &[topic.to_owned()]))?;
+            return Ok(found.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| Stored::of(&it)));
+        }
         let found = store.message_at(position)?.filter(|_| position < store.confirm_offset());
         let found = found.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| Stored::of(&it));
-        Ok(found.filter(|it| position >= store.deleted_below(it.destination())))
+        Ok(found.filter(|it| !self.is_deleted(it.destination(), position)))
     }
 
     pub(super) fn in_queue(&self, topic: &str, queue_id: i32, offset: i64) -> Result<Option<Stored>, OperationError> {

@@ -23,6 +23,7 @@ pub(crate) use message::{is_of_other_group, with_handle};
 use super::runner::{self, Kind};
 use crate::broker::Broker;
 use crate::mastership::Mastership;
+use crate::trace::reads::Reader;
 use catalog::Progress;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
@@ -77,6 +78,10 @@ impl Broker {
     pub fn reset_offset(&self, name: &GroupQueue, offset: i64) {
         let (min, _) = self.readable_bounds(&name.topic, name.queue_id).unwrap_or_default();
         self.skip(name, min..offset, SkipReason::Reset);
+        let GroupQueue { topic, group, queue_id } = name;
+        let committed = self.catalog.offset(group, topic, *queue_id).unwrap_or(offset);
+        let fetched_to = self.statistics.fetched.fetched_to(topic, group, *queue_id).unwrap_or(committed);
+        self.reads.reset(Reader { group, topic, queue_id: *queue_id }, committed..offset, fetched_to);
         let mastership = self.mastership();
         let reset = |progress: &mut Progress| progress.reset(&name.group, &name.topic, name.queue_id, offset);
         let loaded = self.catalog.edit(|progress| {

@@ -285,3 +285,19 @@ async fn a_topic_beyond_a_limit_gets_flow_control_until_the_limit_is_raised() {
         broker.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trace_finds_a_message_in_a_pack_and_claims_no_more_than_it_knows() {
+    let broker = with_packs(&[("reserve.time", "8760")]).await;
+    let fate = async |key| {
+        let [trace] = super::traces::traces(&broker, "Orders", key).await.messages.try_into().expect("one message");
+        (trace.position, trace.groups[0].fate.clone())
+    };
+    broker.commit("Orders", 0, 5).await;
+    assert_eq!(fate("order-7").await.1, Fate::Waiting { attempt: 1, behind: 2, held_up_by: None });
+    assert_eq!(fate("order-3").await.1, Fate::Passed);
+    super::traces::send_back(&broker, fate("order-4").await.0, -1).await;
+    assert_eq!(fate("order-4").await.1, Fate::DeadLetter);
+    assert_eq!(super::traces::traces(&broker, "Orders", "order-99").await.messages, []);
+    broker.stop().await;
+}

@@ -25,7 +25,7 @@ async fn order(broker: &Fixture, id: &str, more: &[(&str, &str)]) -> SendMessage
     broker.succeed(send("T", 0, id, &properties)).await.header().expect("a send answer")
 }
 
-async fn traces(broker: &Fixture, topic: &str, key: &str) -> Traces {
+pub(super) async fn traces(broker: &Fixture, topic: &str, key: &str) -> Traces {
     let header = TraceRequest { topic: topic.into(), key: Some(key.into()), position: None };
     let answer = broker.succeed(Frame::request(request::BATON_TRACE).with_header(&header)).await;
     proto::json::from_slice(&answer.body).expect("traces")
@@ -57,7 +57,7 @@ fn events(steps: &[TraceStep]) -> String {
     steps.iter().map(name).collect::<Vec<_>>().join(" ")
 }
 
-async fn send_back(broker: &Fixture, offset: i64, delay_level: i32) {
+pub(super) async fn send_back(broker: &Fixture, offset: i64, delay_level: i32) {
     let header = ConsumerSendMsgBackRequest { offset, group: "CG".into(), delay_level, ..Default::default() };
     broker.succeed(Frame::request(request::CONSUMER_SEND_MSG_BACK).with_header(&header)).await;
 }
@@ -86,8 +86,7 @@ async fn a_pulled_message_waits_and_is_consumed_only_by_its_commit() {
     assert_eq!([fate(&broker, "a").await, fate(&broker, "b").await], [Fate::Passed, Fate::Passed]);
     order(&broker, "c", &[]).await;
     trace(&broker, "c").await;
-    let queue = messaging::waiting::GroupQueue { topic: "T".into(), group: "CG".into(), queue_id: 0 };
-    broker.broker().reset_offset(&queue, 3);
+    reset(&broker, 3);
     assert_eq!(fate(&broker, "c").await, Fate::Skipped { reason: SkipReason::Reset });
     broker.stop().await;
 }
@@ -116,6 +115,65 @@ async fn a_failed_message_is_followed_to_its_dead_letter_and_beyond() {
     let again = trace(&broker, "a").await.groups.remove(0);
     assert_eq!(again.steps.last().map(|it| &it.event), Some(&TraceEvent::SentAgain { id: "copy".into() }));
     assert_eq!(again.fate, Fate::Waiting { attempt: 1, behind: 0, held_up_by: None });
+    broker.stop().await;
+}
+
+fn reset(broker: &Fixture, offset: i64) {
+    let queue = messaging::waiting::GroupQueue { topic: "T".into(), group: "CG".into(), queue_id: 0 };
+    broker.broker().reset_offset(&queue, offset);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_claims_nothing_of_what_was_fetched_and_gives_a_dead_letter_a_new_way() {
+    let broker = start().await;
+    order(&broker, "a", &[]).await;
+    order(&broker, "b", &[]).await;
+    broker.commit("T", 0, 0).await;
+    broker.pull("T", 0, "*", DEADLINE).await;
+    send_back(&broker, trace(&broker, "a").await.position, -1).await;
+    order(&broker, "c", &[]).await;
+    let died_ms = trace(&broker, "c").await.steps[0].at_ms.expect("a time");
+    reset(&broker, 3);
+    assert_eq!(fate(&broker, "b").await, Fate::Passed);
+    assert_eq!(fate(&broker, "c").await, Fate::Skipped { reason: SkipReason::Reset });
+    until(&broker, "a", |it| it.groups[0].fate == Fate::DeadLetter && node::clock::wall_ms() > died_ms).await;
+    reset(&broker, 0);
+    assert_eq!(fate(&broker, "a").await, Fate::Waiting { attempt: 1, behind: 0, held_up_by: None });
+    broker.pull("T", 0, "*", DEADLINE).await;
+    broker.commit("T", 0, 3).await;
+    assert_eq!(fate(&broker, "a").await, Fate::Consumed { is_inferred: false });
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_message_that_holds_a_queue_is_uncommitted_also_when_its_pull_is_forgotten() {
+    let broker = start().await;
+    order(&broker, "poison", &[]).await;
+    broker.commit("T", 0, 0).await;
+    broker.pull("T", 0, "*", DEADLINE).await;
+    order(&broker, "next", &[]).await;
+    for _ in 0..2_048 {
+        broker.pull("T", 1, "*", DEADLINE).await;
+    }
+    assert_eq!(fate(&broker, "poison").await, Fate::Uncommitted { attempt: 1, with: None, behind: 0 });
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deletion_makes_no_dead_letter_consumed_and_takes_the_timers_along() {
+    let broker = start().await;
+    let delete =
+        async |topic| broker.succeed(Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", topic)).await;
+    order(&broker, "a", &[]).await;
+    order(&broker, "timer", &[("TIMER_DELAY_SEC", "600")]).await;
+    broker.pull("T", 0, "*", DEADLINE).await;
+    send_back(&broker, trace(&broker, "a").await.position, -1).await;
+    broker.commit("T", 0, 1).await;
+    delete("%DLQ%CG").await;
+    assert_eq!(fate(&broker, "a").await, Fate::Passed);
+    delete("T").await;
+    order(&broker, "new", &[]).await;
+    assert_eq!(traces(&broker, "T", "timer").await.messages, []);
     broker.stop().await;
 }
 

@@ -181,8 +181,8 @@ async fn report(admin: &Admin, broker: &str) -> Answer<Report> {
     values.0.extend(admin.broker_runtime_info(broker).await?);
     let asked = began..=wall_ms();
     // RocketMQ's brokers have no packs.
-    let watched =
-        Frame::request(request::BATON_TOPIC_STORAGE).with_header(&TopicStorageRequest { only_watched: Some(true) });
+    let watched = Frame::request(request::BATON_TOPIC_STORAGE)
+        .with_header(&TopicStorageRequest { only_watched: Some(true), topic: None });
     Ok(Report { values, asked, storage: admin.body(broker, watched).await.unwrap_or_default() })
 }
 

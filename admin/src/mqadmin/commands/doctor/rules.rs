@@ -299,7 +299,7 @@ impl Findings {
             // The check of groups has more to say.
             if !key.starts_with("group/") {
                 let parties = Vec::from_iter(parties.iter().map(|sets| sets.join(", "))).join(" | ");
-                let cure = "the next change of it, or `baton apply`, gives all sets one value (DECLARE.md)";
+                let cure = "give all sets one value with `baton apply`, for a user with its password (DECLARE.md)";
                 self.add("sets-disagree", &key.replacen('/', " ", 1), format!("the sets disagree: {parties}"), cure);
             }
         }

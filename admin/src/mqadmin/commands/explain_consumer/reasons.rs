@@ -480,10 +480,14 @@ impl Facts {
     /// Whether the consumer has messages of a queue, and its application has taken none for [`HANGS_MS`]. All its
     /// queues share its threads, so those of one may only wait for their turn.
     fn hangs(&self, member: &Member, state: &ProcessQueueInfo) -> bool {
-        let is_idle = |it: &ProcessQueueInfo| it.last_consume_timestamp + HANGS_MS < self.now_ms;
-        let works = member.queues.iter().flatten().any(|(_, it)| unfinished(it) > 0 && !is_idle(it));
+        let idle_ms = |it: &ProcessQueueInfo| self.now_ms.saturating_sub(it.last_consume_timestamp);
+        let all = || member.queues.iter().flatten().map(|(_, it)| it);
         // In order a queue keeps its thread.
-        unfinished(state) > 0 && is_idle(state) && (!works || member.is_orderly)
+        let waits_its_turn = !member.is_orderly
+            && all().any(|it| unfinished(it) > 0 && idle_ms(it) <= HANGS_MS)
+            && self.patience_ms(all().map(unfinished).sum()).is_none_or(|patience| idle_ms(state) <= patience);
+        let is_slow = self.patience_ms(1).is_some_and(|patience| idle_ms(state) <= patience);
+        unfinished(state) > 0 && idle_ms(state) > HANGS_MS && !waits_its_turn && !is_slow
     }
 
     /// Finds members that get no messages because others have all queues, or because they have just started.

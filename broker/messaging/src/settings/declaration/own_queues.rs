@@ -42,12 +42,11 @@ impl Queues for OwnQueues<'_> {
     }
 
     fn finished(&self, topic: &str, ends: &QueueEnds) -> BTreeSet<String> {
-        let readable = self.settings.topics.config(topic).map_or(0, |config| config.read_queue_nums);
         let mut groups = self.broker.catalog.groups_of(topic);
         groups.retain(|group| {
             let offsets = self.broker.catalog.offsets_of(group, topic);
             let has_reached = |(queue_id, end)| offsets.get(queue_id).is_some_and(|offset| offset >= end);
-            is_reader(self.broker, self.settings, group) && ends.range(..readable).all(has_reached)
+            is_reader(self.broker, self.settings, group) && ends.iter().all(has_reached)
         });
         groups
     }

@@ -1,6 +1,6 @@
 //! How fast messages arrive and are consumed, and what follows for the backlog. Pure.
 
-use super::{Facts, Reason, count};
+use super::{Facts, HANGS_MS, Reason, count};
 use proto::body::FlowSample;
 
 /// Rates are taken over so long. Consumers that pull commit only every 5 s.
@@ -26,8 +26,15 @@ impl Pace {
         let arriving = *arrivals.get(arrivals.len().checked_sub(1)? / 2)?;
         let is_unmoved = |it: &&FlowSample| it.consumed == last.consumed && it.backlog() > 0 && !it.is_offline;
         let still_ms = samples.iter().rev().take_while(is_unmoved).last().map_or(0, |it| last.at_ms - it.at_ms);
-        if still_ms >= STILL_MS {
+        // A job may take longer than the window, so its last two steps tell the pace.
+        let mut steps = samples.windows(2).rev().filter(|it| it[1].consumed > it[0].consumed).map(|it| &it[1]);
+        let step = steps.next().zip(steps.next()).filter(|(_, before)| before.backlog() > 0);
+        let step_ms = step.map_or(0, |(newest, before)| newest.at_ms - before.at_ms);
+        if still_ms >= STILL_MS.max(3 * step_ms) {
             return Some(Pace::Still { seconds: still_ms / 1000, arriving });
+        }
+        if let Some((newest, before)) = step.filter(|_| step_ms >= STILL_MS) {
+            return Some(Pace::Moving { consumed: per_second(before, newest, |it| it.consumed), arriving });
         }
         // The time before the group had work, or was started, says nothing about its speed.
         let window = samples.iter().skip_while(|it| it.at_ms < last.at_ms - WINDOW_MS);
@@ -44,7 +51,8 @@ fn per_second(from: &FlowSample, to: &FlowSample, of: fn(&FlowSample) -> i64) ->
 }
 
 fn rate(per_second: f64) -> String {
-    if per_second > 0.0 && per_second < 10.0 { format!("{per_second:.1}") } else { format!("{per_second:.0}") }
+    let digits = [0.1, 10.0].iter().filter(|limit| per_second > 0.0 && per_second < **limit).count();
+    format!("{per_second:.digits$}")
 }
 
 fn span(seconds: f64) -> String {
@@ -54,6 +62,13 @@ fn span(seconds: f64) -> String {
 }
 
 impl Facts {
+    /// How long a message may wait in a consumer that has fetched so many. `None` unless the group has a rate.
+    pub(super) fn patience_ms(&self, fetched: i64) -> Option<i64> {
+        let Pace::Moving { consumed, .. } = Pace::of(&self.flow)? else { return None };
+        let turn_ms = fetched as f64 * self.members.len() as f64 * 1000.0 / consumed;
+        Some(HANGS_MS.saturating_add((2.0 * turn_ms) as i64))
+    }
+
     /// For a group with `waiting` messages.
     pub(super) fn progress(&self, waiting: i64, is_ordered: bool) -> Reason {
         let (group, topic, behind) = (&self.group, &self.topic, count(waiting, "message"));
@@ -128,6 +143,13 @@ mod tests {
     fn a_consumer_that_has_just_started_is_not_stuck() {
         let sample = |at: i64| FlowSample { at_ms: at * 5_000, written: 1600, consumed: 0, is_offline: at < 8 };
         assert_eq!(Pace::of(&Vec::from_iter((0..10).map(sample))), None);
+    }
+
+    #[test]
+    fn a_job_of_half_a_minute_is_stuck_only_after_three_times_as_long() {
+        let after = |samples: i64| pace(&Vec::from_iter((0..samples).map(|at| (100, (at / 6).min(2)))));
+        assert_eq!(after(18), Some(Pace::Moving { consumed: 1.0 / 30.0, arriving: 0.0 }));
+        assert_eq!(after(31), Some(Pace::Still { seconds: 90, arriving: 0.0 }));
     }
 
     #[test]

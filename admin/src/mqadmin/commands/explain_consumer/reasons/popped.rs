@@ -1,6 +1,5 @@
 //! The reasons of groups that pop, in order or not, and of those that read lite topics. Pure.
 
-use super::pace::Pace;
 use super::{Facts, HANGS_MS, Held, Member, Queue, Reason, count};
 use crate::mqadmin::commands::popping;
 use proto::light_queue;
@@ -12,12 +11,7 @@ const LITE_ROWS: usize = 32;
 impl Facts {
     pub(super) fn holds_too_long(&self, member: &Member) -> Option<Reason> {
         let Held { messages, oldest_ms } = member.held;
-        // A consumer fetches ahead, so a message waits there until its threads have worked off the others.
-        let turn_ms = match Pace::of(&self.flow) {
-            Some(Pace::Moving { consumed, .. }) => messages as f64 * self.members.len() as f64 * 1000.0 / consumed,
-            _ => 0.0,
-        };
-        (messages > 0 && oldest_ms as f64 > HANGS_MS as f64 + 2.0 * turn_ms).then(|| {
+        (messages > 0 && oldest_ms > self.patience_ms(messages).unwrap_or(HANGS_MS)).then(|| {
             let (client, messages, seconds) = (&member.client_id, count(messages, "message"), oldest_ms / 1000);
             Reason(
                 format!("Consumer {client} holds {messages}, and has not finished the oldest in {seconds} s."),

@@ -274,7 +274,9 @@ fn a_consumer_whose_threads_are_busy_with_one_queue_is_slow_and_does_not_hang() 
     let is_slow = |facts: &mut Facts| {
         facts.queues = vec![queue(0, 800, 300), queue(1, 800, 0)];
         facts.members[0] = member("10.0.0.7@1", &[0, 1], 500);
-        facts.members[0].queues.as_mut().expect("queues")[0].1.last_consume_timestamp = facts.now_ms;
+        let queues = facts.members[0].queues.as_mut().expect("queues");
+        (queues[0].1.last_consume_timestamp, queues[1].1.last_consume_timestamp) =
+            (facts.now_ms, facts.now_ms - 25_000);
         let sample = |at: i64| FlowSample { at_ms: at * 5_000, written: 1_600, consumed: at * 100, is_offline: false };
         facts.flow = (0..4).map(sample).collect();
     };
@@ -285,6 +287,11 @@ fn a_consumer_whose_threads_are_busy_with_one_queue_is_slow_and_does_not_hang() 
               At these rates the backlog is gone in 65 s.
         "#]],
     );
+    let hangs_in_one = |facts: &mut Facts| {
+        is_slow(facts);
+        facts.members[0].queues.as_mut().expect("queues")[1].1.last_consume_timestamp = LAST_MS;
+    };
+    check(hangs_in_one, expect![[""]]);
 }
 
 #[test]
