@@ -22,6 +22,18 @@ pub(crate) struct Found {
 
 /// Fails only if the user may not read the topic.
 pub(crate) async fn find(admin: &Admin, sets: &[BrokerData], request: &TraceRequest) -> Result<Found, AdminError> {
+    // All sets but one lack the message. None may search its packs while another has it in the log.
+    let in_logs = ask(admin, sets, &TraceRequest { without_packs: Some(true), ..request.clone() }).await?;
+    if !in_logs.messages.is_empty() {
+        return Ok(in_logs);
+    }
+    let told = Vec::from_iter(sets.iter().filter(|it| !in_logs.left_out.contains_key(&it.broker_name)).cloned());
+    let mut found = ask(admin, &told, request).await?;
+    found.left_out.extend(in_logs.left_out);
+    Ok(found)
+}
+
+async fn ask(admin: &Admin, sets: &[BrokerData], request: &TraceRequest) -> Result<Found, AdminError> {
     let mut found = Found::default();
     for (set, answer) in sets.iter().zip(join_all(sets.iter().map(|it| of_set(admin, it, request))).await) {
         let why = match answer {

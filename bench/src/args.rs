@@ -5,6 +5,7 @@ use crate::consumer_state::ConsumerStateArgs;
 use crate::features::FeaturesArgs;
 use crate::figures::FiguresArgs;
 use crate::footprint::FootprintArgs;
+use crate::packs::PacksArgs;
 use crate::protection::ProtectionArgs;
 use clap::{Parser, Subcommand};
 
@@ -24,6 +25,8 @@ pub enum Command {
     ConsumerState(ConsumerStateArgs),
     /// Measure what checksums, TLS between replicas and the archive cost in sends to three strict replicas
     Protection(ProtectionArgs),
+    /// Measure sends, reads and memory with packs beside a kept log, and a flood beyond a limit; takes 20 GB
+    Packs(PacksArgs),
     /// Measure each feature through remoting, gRPC and mqproxy, beside a plain send; exit status 1 if one fails
     Features(FeaturesArgs),
     /// Measure the start, memory and disk of `baton dev`

@@ -9,6 +9,7 @@ mod features;
 mod figures;
 mod footprint;
 mod measuring;
+mod packs;
 mod pair;
 mod protection;
 mod rate;
@@ -26,6 +27,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::Figures(args) => figures::run(args).await,
         Command::ConsumerState(args) => consumer_state::run(args).await,
         Command::Protection(args) => protection::run(args).await,
+        Command::Packs(args) => packs::run(args).await,
         Command::Features(args) => features::run(args).await,
         Command::Footprint(args) => footprint::run(args).await,
         Command::Attack(args) => attack::run(args).await,

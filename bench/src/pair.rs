@@ -1,7 +1,7 @@
 //! Two clusters of three strict replicas, which differ in their programs or keys, and are measured in turn.
 
 use crate::clients::Clients;
-use crate::measuring::{add_broker_keys, admin};
+use crate::measuring::{add_broker_keys, admin, status_mib};
 use crate::requests::create_topics;
 use crate::sends::QUEUES;
 use admin::mqbench::demo;
@@ -42,6 +42,10 @@ impl Cluster {
         let clients = Clients::new(&master.context("the set has no master")?, &ClientOptions::default());
         clients.succeed(0, create_topics(topics.iter().map(|topic| (*topic).to_owned()), QUEUES)).await?;
         Ok(clients)
+    }
+
+    pub fn most_anonymous_mib(&self) -> anyhow::Result<f64> {
+        self.processes.iter().try_fold(0.0, |most, process| Ok(status_mib(process.pid(), "RssAnon:")?.max(most)))
     }
 }
 

@@ -1,7 +1,6 @@
 //! `baton-bench protection`: measures what checksums, TLS between replicas and the archive cost in sends. For each, two
 //! clusters take turns: one with it, and one without. A send that fails ends the run.
 
-use crate::measuring::status_mib;
 use crate::pair::{Cluster, Variant, start_both};
 use crate::rate;
 use crate::sends::{PRODUCERS_AT_WORK, Sends};
@@ -102,11 +101,7 @@ async fn measure(programs: &Path, protection: Protection, round: u32, figures: &
     for (cluster, rate) in clusters.iter().zip(rates) {
         figures.add(cluster.label, protection.name(), "messages/s", rate);
         let memory = format!("{}: most memory of a server, without mapped files", protection.name());
-        figures.add(cluster.label, &memory, "MiB", most_anonymous_mib(cluster)?);
+        figures.add(cluster.label, &memory, "MiB", cluster.most_anonymous_mib()?);
     }
     Ok(())
-}
-
-fn most_anonymous_mib(cluster: &Cluster) -> anyhow::Result<f64> {
-    cluster.processes.iter().try_fold(0.0, |most, process| Ok(status_mib(process.pid(), "RssAnon:")?.max(most)))
 }

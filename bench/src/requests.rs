@@ -5,7 +5,7 @@ use bytes::Bytes;
 use node::clock::wall_ms;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::request;
-use proto::header::{PopMessageRequest, PopMessageResponse, SendMessageRequest};
+use proto::header::{CreateTopicRequest, PopMessageRequest, PopMessageResponse, SendMessageRequest};
 use proto::remoting::Frame;
 use serde_json::json;
 
@@ -62,6 +62,18 @@ pub fn create_topics(names: impl Iterator<Item = String>, queues: i32) -> Frame 
     };
     let body = json!({ "topicConfigList": names.map(topic).collect::<Vec<_>>() });
     Frame::request(request::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body.to_string())
+}
+
+/// UPDATE_AND_CREATE_TOPIC (17). `attributes` has the form `+key=value`.
+pub fn set_attributes(topic: &str, queues: i32, attributes: &str) -> Frame {
+    Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&CreateTopicRequest {
+        topic: topic.into(),
+        read_queue_nums: queues,
+        write_queue_nums: queues,
+        perm: 6,
+        attributes: Some(attributes.into()),
+        ..CreateTopicRequest::default()
+    })
 }
 
 /// UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225).

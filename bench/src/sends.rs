@@ -16,20 +16,25 @@ pub const PRODUCERS_AT_WORK: usize = 256;
 /// Sends messages with a key each.
 pub struct Sends {
     clients: Clients,
-    topic: &'static str,
+    topic: String,
     /// The messages take these in turn.
-    bodies: Vec<Bytes>,
+    bodies: Arc<[Bytes]>,
 }
 
 impl Sends {
-    pub fn plain(clients: &Clients, topic: &'static str) -> Arc<Sends> {
-        Arc::new(Sends { clients: clients.clone(), topic, bodies: vec![vec![b'x'; SIZE].into()] })
+    pub fn plain(clients: &Clients, topic: &str) -> Arc<Sends> {
+        Arc::new(Sends { clients: clients.clone(), topic: topic.to_owned(), bodies: [vec![b'x'; SIZE].into()].into() })
     }
 
     /// With bodies that compress about as well as those of applications.
-    pub fn varied(clients: &Clients, topic: &'static str) -> Arc<Sends> {
+    pub fn varied(clients: &Clients, topic: &str) -> Arc<Sends> {
         let bodies = std::iter::repeat_with(order_lines).take(VARIED_BODIES).collect();
-        Arc::new(Sends { clients: clients.clone(), topic, bodies })
+        Arc::new(Sends { clients: clients.clone(), topic: topic.to_owned(), bodies })
+    }
+
+    /// The same bodies for another topic.
+    pub fn to(&self, topic: &str) -> Arc<Sends> {
+        Arc::new(Sends { clients: self.clients.clone(), topic: topic.to_owned(), bodies: self.bodies.clone() })
     }
 }
 
@@ -47,7 +52,7 @@ impl Work for Sends {
         let queue_id = (number % QUEUES as u64) as i32;
         let keys = format!("UNIQ_KEY\u{1}{number:016X}\u{2}KEYS\u{1}order-{number}\u{2}");
         let body = self.bodies[number as usize % self.bodies.len()].clone();
-        self.clients.succeed(worker, send(self.topic, queue_id, &keys, body)).await?;
+        self.clients.succeed(worker, send(&self.topic, queue_id, &keys, body)).await?;
         Ok(1)
     }
 }

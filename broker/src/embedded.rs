@@ -8,7 +8,7 @@ use crate::grpc::FrontEnd;
 use crate::peers::repair;
 use crate::remoting::Rpc;
 use crate::server::Server;
-use crate::{backup, services};
+use crate::{backup, packs, services};
 use anyhow::Context;
 use archive::Bucket;
 use catalog::Catalog;
@@ -32,7 +32,7 @@ pub struct Parts {
     pub recovery: Recovery,
     pub replica: DetachedReplica,
     pub connector: Connector,
-    /// Takes the place of the one that `config` names.
+    /// Takes the place of the one that `config` names. Only a broker with one writes packs.
     pub bucket: Option<Arc<dyn Bucket>>,
 }
 
@@ -62,8 +62,10 @@ impl Embedded {
         for service in services(&rpc.server, &client, &never) {
             task::spawn(service);
         }
-        task::spawn(repair::run(rpc.server.clone(), client, never.clone()));
+        task::spawn(repair::run(rpc.server.clone(), client.clone(), never.clone()));
         if let Some(bucket) = bucket {
+            rpc.server.shelves.bucket.get_or_init(|| bucket.clone());
+            task::spawn(packs::run(rpc.server.clone(), client, never.clone()));
             task::spawn(backup::run(rpc.server.clone(), Arc::new(move || Ok(bucket.clone())), never));
         }
         Ok(Embedded { grpc: FrontEnd::new(rpc.server.clone()), rpc, requests })

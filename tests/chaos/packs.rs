@@ -23,14 +23,16 @@ fn master(cluster: &Cluster) -> &str {
 
 fn send(cluster: &Cluster, topic: &str, numbers: Range<i64>) {
     let mut connection = Connection::open(master(cluster), TIMEOUT).expect("the master listens");
-    for number in numbers {
-        let request = queries::send_request(topic, 0, format!("{number:<12000}"));
-        assert_eq!(connection.call(request, TIMEOUT).expect("an answer").code, queries::OK);
-    }
+    numbers.for_each(|number| send_one(&mut connection, topic, number));
 }
 
-/// A cluster in which only packs have the messages of `orders`, which the group `billing` has not read.
-fn with_backlog(spec: ClusterSpec) -> Cluster {
+fn send_one(connection: &mut Connection, topic: &str, number: i64) {
+    let request = queries::send_request(topic, 0, format!("{number:<12000}"));
+    assert_eq!(connection.call(request, TIMEOUT).expect("an answer").code, queries::OK);
+}
+
+/// A cluster with the topics `orders` and `clicks`. The group `billing` stands at the beginning of the first.
+fn with_unread_topic(spec: ClusterSpec) -> Cluster {
     let cluster = Cluster::start(spec);
     ["orders", "clicks"].iter().for_each(|it| cluster.create_topic(it, 1));
     cluster.create_group("billing");
@@ -38,6 +40,12 @@ fn with_backlog(spec: ClusterSpec) -> Cluster {
         queries::commit_offset(master(&cluster), "billing", "orders", 0, 0).expect("an answer").code,
         queries::OK
     );
+    cluster
+}
+
+/// A cluster in which only packs have the messages of `orders`, which the group `billing` has not read.
+fn with_backlog(spec: ClusterSpec) -> Cluster {
+    let cluster = with_unread_topic(spec);
     send(&cluster, "orders", 0..COUNT);
     let end = cluster.wait_equal_logs()[0].max_offset;
     send(&cluster, "clicks", 0..50);
@@ -73,9 +81,7 @@ fn kill_master(cluster: &mut Cluster) {
     cluster.brokers[master].start();
 }
 
-#[test]
-fn without_an_archive_they_survive_the_replacement_of_each_disk() {
-    let mut cluster = with_backlog(expiring_at_once());
+fn replace_each_disk(cluster: &mut Cluster) {
     for replica in 0..cluster.brokers.len() {
         cluster.brokers[replica].kill();
         cluster.wait_whole();
@@ -83,6 +89,12 @@ fn without_an_archive_they_survive_the_replacement_of_each_disk() {
         cluster.brokers[replica].start();
         cluster.wait_whole();
     }
+}
+
+#[test]
+fn without_an_archive_they_survive_the_replacement_of_each_disk() {
+    let mut cluster = with_backlog(expiring_at_once());
+    replace_each_disk(&mut cluster);
     let next = read(&cluster, "orders", 0..COUNT / 2);
     kill_master(&mut cluster);
     read(&cluster, "orders", next..COUNT);
@@ -107,6 +119,50 @@ fn a_consumer_waits_while_the_bucket_hangs_and_masters_die() {
     let next = read(&cluster, "orders", next..COUNT / 2);
     kill_master(&mut cluster);
     read(&cluster, "orders", next..COUNT + 50);
+}
+
+/// So many of these messages have 20 GB.
+const LARGE: (i64, usize) = (20_000, 1_000_000);
+
+/// Sends 20 GB through a log of a few files. `billing` has not read the messages of `orders` between them.
+fn with_20_gb_sent(spec: ClusterSpec) -> Cluster {
+    let spec = spec.broker_key("mappedFileSizeCommitLog=67108864").broker_key("cleanResourceInterval=200");
+    let cluster = with_unread_topic(spec);
+    let mut connection = Connection::open(master(&cluster), TIMEOUT).expect("the master listens");
+    let files = || cluster.brokers.iter().map(|it| std::fs::read_dir(it.commit_log()).map_or(0, Iterator::count)).max();
+    let body = bytes::Bytes::from(vec![b'.'; LARGE.1]);
+    for number in 0..LARGE.0 {
+        let answer = connection.call(queries::send_request("clicks", 0, body.clone()), TIMEOUT).expect("an answer");
+        assert_eq!(answer.code, queries::OK, "{:?}", answer.remark);
+        send_one(&mut connection, "orders", number);
+        wait_until("the logs have few files", TIMEOUT, || files() <= Some(8));
+    }
+    cluster
+}
+
+#[test]
+#[ignore = "takes ten minutes"]
+fn after_20_gb_a_group_reads_all_although_masters_die_and_the_bucket_is_away_for_a_minute() {
+    let Some(mut server) = S3Server::start() else { return };
+    let mut cluster = with_20_gb_sent(with_archive(spec(server.broker_keys())));
+    let next = read(&cluster, "orders", 0..LARGE.0 / 4);
+    server.process.pause();
+    kill_master(&mut cluster);
+    assert!(!holds_within(60 * SECOND, || pull(master(&cluster), "orders", next).is_some()));
+    server.process.resume();
+    let next = read(&cluster, "orders", next..LARGE.0 / 2);
+    kill_master(&mut cluster);
+    read(&cluster, "orders", next..LARGE.0);
+}
+
+#[test]
+#[ignore = "takes ten minutes"]
+fn after_20_gb_a_group_reads_all_although_each_disk_was_replaced() {
+    let mut cluster = with_20_gb_sent(expiring_at_once());
+    replace_each_disk(&mut cluster);
+    let next = read(&cluster, "orders", 0..LARGE.0 / 2);
+    kill_master(&mut cluster);
+    read(&cluster, "orders", next..LARGE.0);
 }
 
 #[test]

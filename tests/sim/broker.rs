@@ -45,6 +45,8 @@ const FLUSH_TICKS: u64 = 25;
 const CORRECTED_TICKS: u64 = 2;
 /// So many ticks are between two uploads to the archive.
 pub const UPLOAD_TICKS: u64 = 50;
+/// How often a master looks for files to pack.
+const PACK_INTERVAL_MS: u64 = 1_000;
 /// Events from the tasks that may wait for the replica.
 const EVENTS: usize = 64;
 pub const CLUSTER: &str = "c";
@@ -260,6 +262,7 @@ impl Broker {
                 false => TieredStorageLevel::Disable,
             },
             tiered_store_group_commit_timeout: UPLOAD_TICKS * profile.tick_us / 1_000,
+            clean_resource_interval: PACK_INTERVAL_MS,
             recall_message_enable: true,
             deduplicate_sends: profile.deduplicates && !ctx.is(Mutant::StoresRepeats),
             deduplication_window_messages: 20_000,

@@ -1,10 +1,12 @@
 //! The bucket of a set's archive. A put may fail, succeed without an answer, or arrive long after it has failed.
 
+use crate::mutants::Mutant;
 use crate::rng::Rng;
 use archive::{ArchiveError, Bucket};
 use async_trait::async_trait;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -61,8 +63,8 @@ impl Bucket for Objects {
 pub struct SimulatedBucket {
     pub objects: Arc<Objects>,
     faults: Mutex<Faults>,
-    /// For a planted bug: a put that has failed counts as done.
-    hides_failed_puts: bool,
+    pub reads_of_packs: AtomicUsize,
+    mutant: Option<Mutant>,
 }
 
 struct Faults {
@@ -72,9 +74,9 @@ struct Faults {
 }
 
 impl SimulatedBucket {
-    pub fn new(rng: Rng, hides_failed_puts: bool) -> SimulatedBucket {
+    pub fn new(rng: Rng, mutant: Option<Mutant>) -> SimulatedBucket {
         let faults = Mutex::new(Faults { rng, failing: FAILING, under_way: Vec::new() });
-        SimulatedBucket { objects: Arc::default(), faults, hides_failed_puts }
+        SimulatedBucket { objects: Arc::default(), faults, reads_of_packs: AtomicUsize::new(0), mutant }
     }
 
     pub fn calm_down(&self) {
@@ -100,6 +102,10 @@ impl SimulatedBucket {
     }
 }
 
+fn is_of_pack(name: &str) -> bool {
+    name.contains("/packs/")
+}
+
 #[async_trait]
 impl Bucket for SimulatedBucket {
     async fn put(&self, name: &str, content: Bytes) -> Result<(), ArchiveError> {
@@ -110,11 +116,13 @@ impl Bucket for SimulatedBucket {
             1 => self.faults().under_way.push((name.to_owned(), content)),
             _ => {}
         }
-        if self.hides_failed_puts { Ok(()) } else { outcome }
+        let hiding = if is_of_pack(name) { Mutant::ListsIncompletePacks } else { Mutant::HidesFailedPuts };
+        if self.mutant == Some(hiding) { Ok(()) } else { outcome }
     }
 
     async fn get(&self, name: &str) -> Result<Bytes, ArchiveError> {
         self.travel().await?;
+        self.reads_of_packs.fetch_add(usize::from(is_of_pack(name)), Ordering::Relaxed);
         self.objects.get(name).await
     }
 

@@ -16,6 +16,7 @@ use crate::packet::Packet;
 use crate::sdk::nameserver::Nameserver;
 use calls::Calls;
 use proto::Offset;
+use std::sync::atomic::Ordering;
 use topic::LedgerTopic;
 
 const TOPICS: usize = 3;
@@ -33,6 +34,8 @@ pub struct Tally {
     added_queues: usize,
     /// Seconds in which a queue was empty because all its messages had expired.
     emptied: usize,
+    /// Blocks and indexes that brokers have fetched for consumers.
+    reads_of_packs: usize,
 }
 
 pub struct Ledger {
@@ -91,6 +94,7 @@ impl Ledger {
         }
         if self.ticks.is_multiple_of(1_000_000 / TICK_US) {
             self.verify(ctx, brokers);
+            self.tally.reads_of_packs = ctx.buckets.iter().map(|it| it.reads_of_packs.load(Ordering::Relaxed)).sum();
             self.tally.emptied += self.topics.iter().filter(|it| master.is_some_and(|at| it.is_emptied(at))).count();
         }
     }

@@ -82,6 +82,7 @@ pub enum Mutant {
     HidesLostAnswers,
     ProxyMarksNoRepeat,
     LetsUnreadMessagesExpire,
+    ListsIncompletePacks,
     ForgetsWhenGroupsWereCreated,
     AnswersConsumersAlone,
     LosesJournal,
@@ -226,11 +227,12 @@ pub const TOLD: &[Mutant] = &[
     Mutant::SuspectsWithinTheLease,
     // Messages expire although a group has not read them.
     Mutant::LetsUnreadMessagesExpire,
+    // A pack is listed although the bucket has not taken one of its parts.
+    Mutant::ListsIncompletePacks,
     // A group begins when its first consumer comes.
     Mutant::ForgetsWhenGroupsWereCreated,
     // A broker frees the messages of a consumer whose connection has broken.
     Mutant::TakesReconnectionForLeaving,
-    // Brokers count other queues for message groups after a nameserver's restart.
     // A broker cannot tell that an answer was lost, and renews its messages.
     Mutant::HidesLostAnswers,
     // A proxy repeats a send, and does not tell the new master.

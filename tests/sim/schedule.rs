@@ -219,6 +219,8 @@ pub enum Setting {
     Fifo,
     /// One set, and groups of all kinds whose messages are followed from their producers.
     Ledger,
+    /// The same with an archive, so that unread messages move into packs.
+    Packs,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -250,6 +252,7 @@ impl Schedule {
             Setting::Adaptive => Profile { fixed_times: false, deduplicates: true, ..Profile::quiet() },
             Setting::Fifo => Profile::quiet_with_sdks(),
             Setting::Ledger => Profile::quiet_with_ledger(),
+            Setting::Packs => Profile { has_archive: true, ..Profile::quiet_with_ledger() },
             Setting::Pair => Profile::quiet_pair(),
         };
         it.faults_until = self.calm_at.unwrap_or(it.faults_until);

@@ -187,8 +187,7 @@ impl World {
         let clocks = clocks.collect();
         let sets = (0..profile.sets).map(SetId);
         let truths: Vec<GroundTruth> = sets.map(|it| GroundTruth::new(&profile, it)).collect();
-        let hides_failed_puts = mutant == Some(Mutant::HidesFailedPuts);
-        let bucket = |_| Arc::new(SimulatedBucket::new(Rng::new(rng.next()), hides_failed_puts));
+        let bucket = |_| Arc::new(SimulatedBucket::new(Rng::new(rng.next()), mutant));
         let buckets = truths.iter().filter(|_| profile.has_archive).map(bucket).collect();
         let ctx = SimContext {
             now: 0,

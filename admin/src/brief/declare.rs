@@ -46,15 +46,15 @@ pub struct ExportArgs {
 }
 
 impl ExportArgs {
-    async fn read(&self) -> anyhow::Result<(client::Admin, Cluster)> {
+    async fn read(&self, prunes: bool) -> anyhow::Result<(client::Admin, Cluster)> {
         let (admin, info) = self.common.connect().await?;
-        let cluster = Cluster::read(&admin, &info, self.cluster.as_deref()).await?;
+        let cluster = Cluster::read(&admin, &info, self.cluster.as_deref(), prunes).await?;
         Ok((admin, cluster))
     }
 }
 
 pub async fn export(args: ExportArgs) -> anyhow::Result<()> {
-    let file = export::of(&args.read().await?.1);
+    let file = export::of(&args.read(false).await?.1);
     let text = if args.common.json { serde_json::to_string(&file)? + "\n" } else { node::yaml::text(&file)? };
     Ok(std::io::stdout().write_all(text.as_bytes())?)
 }
@@ -62,7 +62,7 @@ pub async fn export(args: ExportArgs) -> anyhow::Result<()> {
 pub async fn apply(args: ApplyArgs) -> anyhow::Result<()> {
     const UNCHANGED: &str = "nothing was changed";
     let file = ClusterFile::read(&args.file).context(UNCHANGED)?;
-    let (admin, cluster) = args.cluster.read().await.context(UNCHANGED)?;
+    let (admin, cluster) = args.cluster.read(args.prune).await.context(UNCHANGED)?;
     let Plan { steps, mut lines, pruned_topics } = plan::of(&file, &cluster, args.prune).context(UNCHANGED)?;
     for Step { master, request } in steps.iter().filter(|step| step.is_list()) {
         let checked = admin.succeed(master, request.clone().with_ext(CHECK_ONLY, true)).await;

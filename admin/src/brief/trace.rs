@@ -27,7 +27,7 @@ pub async fn trace(TraceArgs { topic, key, common }: TraceArgs) -> anyhow::Resul
         Err(error) if Admin::is_no_topic(&error) => bail!("no running broker has the topic {topic}"),
         route => route?.broker_datas,
     };
-    let request = TraceRequest { topic: topic.clone(), key: Some(key.clone()), position: None };
+    let request = TraceRequest { topic: topic.clone(), key: Some(key.clone()), ..TraceRequest::default() };
     let mut found = crate::trace::find(&admin, &sets, &request).await?;
     let absent = admin.absent_sets(&cluster).await.into_iter().filter(|it| sets.iter().any(|set| set.cluster == it.1));
     found.left_out.extend(absent.map(|(set, _)| (set, "no replica runs".to_owned())));

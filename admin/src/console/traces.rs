@@ -22,7 +22,7 @@ pub(super) struct Wanted {
 pub(super) async fn find(caller: &Caller, Wanted { topic, text, place, zone }: Wanted) -> Answer {
     let mut sets = caller.admin.topic_route(&topic).await?.broker_datas;
     sets.retain(|it| place.as_ref().is_none_or(|place| place.set == it.broker_name));
-    let request = TraceRequest { topic, key: text, position: place.map(|it| it.offset) };
+    let request = TraceRequest { topic, key: text, position: place.map(|it| it.offset), without_packs: None };
     let (found, zone) = (trace::find(&caller.admin, &sets, &request).await?, super::call::zone(zone));
     let messages: Vec<_> = found.messages.iter().rev().map(|it| shown(it, &zone)).collect();
     Ok(json!({ "messages": messages, "isCut": found.is_cut, "unsearched": found.left_out }))

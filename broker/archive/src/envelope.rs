@@ -46,7 +46,7 @@ pub(crate) fn unwrap(
     key: Option<DataKey>,
 ) -> Result<Vec<u8>, ArchiveError> {
     let damaged = |why: String| ArchiveError::Damaged { name: full_name.to_owned(), why };
-    let unpack = |frame: &[u8]| zstd::stream::decode_all(frame).map_err(|error| damaged(format!("zstd: {error}")));
+    let unpack = |frame: &[u8]| decompress(frame).map_err(|error| damaged(format!("zstd: {error}")));
     let checked = object.split_last_chunk().filter(|(bytes, stored)| checksum(name, bytes) == **stored);
     match checked.and_then(|(bytes, _)| bytes.strip_prefix(MAGIC)) {
         Some([PLAIN, frame @ ..]) => unpack(frame),
@@ -57,6 +57,12 @@ pub(crate) fn unwrap(
         Some([format, ..]) => Err(ArchiveError::NewerFormat { name: full_name.to_owned(), format: *format }),
         _ => Err(damaged(format!("its {} bytes do not match their checksum", object.len()))),
     }
+}
+
+/// In one allocation. A stream would also need a window, and leave both with each thread that has read an object.
+fn decompress(frame: &[u8]) -> std::io::Result<Vec<u8>> {
+    let size = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten().and_then(|it| u32::try_from(it).ok());
+    zstd::bulk::decompress(frame, size.unwrap_or(0) as usize)
 }
 
 fn checksum(name: &str, bytes: &[u8]) -> [u8; 4] {

@@ -166,12 +166,16 @@ impl Settings {
         touched
     }
 
-    /// The attributes that a change of a topic starts from: the cluster's, or else this set's, or else another set's.
+    /// The cluster's attributes of a topic, or else this set's.
     pub fn attributes(&self, topic: &str) -> Option<&Attributes> {
         let declaration = Some(&self.declaration).filter(|it| !it.is_detached);
-        let own = || Some(&self.topics.config(topic)?.attributes);
-        let disputed = || declaration?.topic(topic)?.attributes.disputed().next();
-        declaration.and_then(|it| it.attributes(topic)).or_else(own).or_else(disputed)
+        declaration.and_then(|it| it.attributes(topic)).or_else(|| Some(&self.topics.config(topic)?.attributes))
+    }
+
+    /// What a change of a topic starts from. While sets disagree, one that lacks the topic takes another set's.
+    pub fn attributes_to_change(&self, topic: &str) -> Option<&Attributes> {
+        let declaration = Some(&self.declaration).filter(|it| !it.is_detached);
+        self.attributes(topic).or_else(|| declaration?.topic(topic)?.attributes.disputed().next())
     }
 
     /// The mode that an operator has set for a group and a topic.

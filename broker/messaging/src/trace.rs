@@ -32,6 +32,8 @@ const WAITING_TOPICS: [&str; 3] = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC
 pub enum Wanted<'a> {
     /// A key, or either kind of id.
     Named(&'a str),
+    /// The same, unless it is in a pack.
+    NamedInLog(&'a str),
     At(Offset),
 }
 
@@ -41,7 +43,7 @@ pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, 
     let mut found = Vec::new();
     match wanted {
         Wanted::At(position) => found.extend(search.at(topic, position)?),
-        Wanted::Named(name) => {
+        Wanted::Named(name) | Wanted::NamedInLog(name) => {
             // A space separates keys, so the index has the words of `order 17` one by one.
             let words = || name.split(KEY_SEPARATOR).filter(|it| !it.is_empty());
             for place in WAITING_TOPICS.into_iter().chain([topic]) {
@@ -58,9 +60,9 @@ pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, 
                 );
             }
             // Packs may be far away, so a message that the log has does not wait for them.
-            if let Some(word) = words().next().filter(|_| found.is_empty()) {
+            if let Some(word) = words().next().filter(|_| found.is_empty() && matches!(wanted, Wanted::Named(_))) {
                 found.extend(search.packed_by_key(topic, word, 0)?.into_iter().filter(is_named));
-            } else if found.iter().all(|it| has_keys(it.property(KEYS), name)) {
+            } else if !found.is_empty() && found.iter().all(|it| has_keys(it.property(KEYS), name)) {
                 search.leave_packs_out(topic);
             }
         }

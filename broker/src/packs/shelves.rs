@@ -1,7 +1,7 @@
 //! Opens the places where packs lie, and knows which packs this replica's store has.
 
 use crate::backup;
-use archive::{ArchiveError, History, Shelf};
+use archive::{ArchiveError, Bucket, History, Shelf};
 use catalog::Pack;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -9,6 +9,7 @@ use messaging::config::Config;
 use messaging::packs::PackSource;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 /// What this replica knows of a pack that belongs into its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub(super) enum Copy {
 
 pub(crate) struct Shelves {
     config: Config,
+    /// Takes the place of the one that `config` names.
+    pub(crate) bucket: OnceLock<Arc<dyn Bucket>>,
     /// By history. `None` stands for this replica's store.
     opened: Mutex<BTreeMap<Option<String>, Shelf>>,
     /// The history to which this master writes. Only that has the key for new objects.
@@ -34,8 +37,8 @@ pub(crate) struct Shelves {
 
 impl Shelves {
     pub(crate) fn new(config: &Config) -> Shelves {
-        let (opened, writing, copies, failure) = Default::default();
-        Shelves { config: config.clone(), opened, writing, copies, failure }
+        let (bucket, opened, writing, copies, failure) = Default::default();
+        Shelves { config: config.clone(), bucket, opened, writing, copies, failure }
     }
 
     pub(crate) fn write_to(&self, history: Option<History>) {
@@ -59,12 +62,11 @@ impl Shelves {
         if let Some(shelf) = self.opened.lock().get(&history) {
             return Ok(shelf.clone());
         }
-        let (config, id) = (self.config.clone(), history.clone());
+        let (config, id, bucket) = (self.config.clone(), history.clone(), self.bucket.get().cloned());
         let open = move || match id {
             None => Shelf::in_store(&config.root()),
             Some(id) => {
-                config.check_archive_location().map_err(|why| ArchiveError::Unavailable(why.to_string()))?;
-                let bucket = backup::location(&config).open()?;
+                let bucket = bucket.map_or_else(|| configured_bucket(&config), Ok)?;
                 let history = History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id);
                 Ok(backup::with_secrets(history, &config).shelf())
             }
@@ -93,6 +95,11 @@ impl Shelves {
         }
         read
     }
+}
+
+fn configured_bucket(config: &Config) -> Result<Arc<dyn Bucket>, ArchiveError> {
+    config.check_archive_location().map_err(|why| ArchiveError::Unavailable(why.to_string()))?;
+    backup::location(config).open()
 }
 
 impl PackSource for Shelves {

@@ -194,7 +194,7 @@ pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<
         let (min, max) = broker.readable_bounds(topic, queue_id).unwrap_or((0, 0));
         let next = committed.get(&queue_id).map_or(min, |it| min.max(*it)).max(0);
         let fetched = match broker.in_flight_in(group, topic, queue_id) {
-            0 => broker.statistics.fetched.fetched_to(topic, group, queue_id).unwrap_or(0),
+            0 => broker.statistics.fetched.last_read(topic, group, queue_id).map_or(0, |it| it.start),
             popped => next.saturating_add(popped as i64),
         };
         let (broker_offset, pull_offset) = (max.max(0), next.max(fetched.min(max)));

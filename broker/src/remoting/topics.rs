@@ -40,7 +40,7 @@ pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
 }
 
 fn requested(broker: &Broker, settings: &Settings, request: CreateTopicRequest) -> Result<Change, Frame> {
-    let current = settings.attributes(&request.topic).cloned().unwrap_or_default();
+    let current = settings.attributes_to_change(&request.topic).cloned().unwrap_or_default();
     let changes = request.attributes.as_deref().unwrap_or("");
     let attributes = topics::apply_attributes(&current, changes, repeats(settings));
     let attributes = attributes.map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
@@ -162,7 +162,7 @@ pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let (list, wanted) = (body::<CreateTopicList>(command)?.topic_config_list, unless_checked(command));
     let change = |broker: &Broker, settings: &Settings, topic: TopicConfig| -> Result<Change, Frame> {
-        let current = settings.attributes(&topic.topic_name);
+        let current = settings.attributes_to_change(&topic.topic_name);
         let topic = TopicConfig { attributes: changed(settings, current, &topic.attributes)?, ..topic };
         validate(broker, &topic, current)?;
         without_harm(broker, topic)

@@ -9,8 +9,9 @@ use proto::header::{GroupFlowRequest, TraceRequest};
 use proto::remoting::Frame;
 
 pub(super) fn of_message(broker: &Broker, command: &Frame) -> HandledNow {
-    let TraceRequest { topic, key, position } = header(command)?;
-    let wanted = position.map_or(Wanted::Named(key.as_deref().unwrap_or_default()), Wanted::At);
+    let TraceRequest { topic, key, position, without_packs } = header(command)?;
+    let named = if without_packs == Some(true) { Wanted::NamedInLog } else { Wanted::Named };
+    let wanted = position.map_or(named(key.as_deref().unwrap_or_default()), Wanted::At);
     Ok(json(&trace::find(broker, &topic, wanted).map_err(refusal)?))
 }
 

@@ -181,6 +181,7 @@ header! {
         topic: String = "topic",
         key: Option<String> = "key",
         position: Option<i64> = "position",
+        without_packs: Option<bool> = "withoutPacks",
     }
     /// BATON_GROUP_FLOW (31081). Without a topic it asks for all of the group's, and without a group for arrivals.
     pub struct GroupFlowRequest {

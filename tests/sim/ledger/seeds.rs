@@ -12,10 +12,11 @@ use std::fmt::Write;
 const SEEDS: u64 = 4;
 const FAULTS_UNTIL_MS: u64 = 200_000;
 
-/// One fault at a time, and between them files expire on all replicas.
+/// One fault at a time, and between them files expire on all replicas. The odd seeds have packs.
 fn schedule(seed: u64) -> Schedule {
     let mut rng = Rng::new(seed);
-    let mut text = format!("ledger; network {seed}; calm at {FAULTS_UNTIL_MS} ms");
+    let setting = if seed.is_multiple_of(2) { "ledger" } else { "packs" };
+    let mut text = format!("{setting}; network {seed}; calm at {FAULTS_UNTIL_MS} ms");
     let mut at = 8_000 + rng.below(8_000);
     while at < FAULTS_UNTIL_MS - 10_000 {
         let lasts = rng.pick(&[50, 1_000, 8_000]);
@@ -55,13 +56,18 @@ fn no_seed_lets_a_group_miss_a_message() {
     }
     let sum = |part: &dyn Fn(&Tally) -> usize| reports.iter().map(|report| part(&report.ledger)).sum::<usize>();
     let deliveries = [0, 1, 2].map(|kind| [0, 1].map(|route| sum(&|tally| tally.deliveries[kind][route])));
-    let changes =
-        [sum(&|it| it.deleted_topics), sum(&|it| it.deleted_groups), sum(&|it| it.added_queues), sum(&|it| it.emptied)];
-    let [topics, groups, queues, emptied] = changes;
+    let changes = [
+        sum(&|it| it.deleted_topics),
+        sum(&|it| it.deleted_groups),
+        sum(&|it| it.added_queues),
+        sum(&|it| it.emptied),
+        sum(&|it| it.reads_of_packs),
+    ];
+    let [topics, groups, queues, emptied, parts] = changes;
     println!(
         "{count} seeds of the ledger: {deliveries:?} owed messages were pulled, popped and received by gRPC, directly \
          and through a proxy. {topics} topics and {groups} groups were deleted, {queues} queues added, and queues were \
-         empty after an expiry for {emptied} s"
+         empty after an expiry for {emptied} s. {parts} parts of packs were read"
     );
     assert!(failures.is_empty(), "{failures}");
     // A seed that is repeated alone need not meet every case.
@@ -72,10 +78,15 @@ fn no_seed_lets_a_group_miss_a_message() {
 
 #[test]
 fn the_ledger_finds_planted_bugs() {
-    let planted = [Mutant::LetsUnreadMessagesExpire, Mutant::ForgetsWhenGroupsWereCreated];
+    let planted = [
+        (Mutant::LetsUnreadMessagesExpire, 4),
+        (Mutant::ForgetsWhenGroupsWereCreated, 4),
+        (Mutant::ListsIncompletePacks, 1),
+    ];
     let found = all(0..planted.len() as u64, |index| {
-        let violation = |seed| run(seed, Some(planted[index as usize])).violation;
-        (1..=10).any(|round| violation(4 * round).is_some_and(|it| it.what.contains("has not got")))
+        let (mutant, first_seed) = planted[index as usize];
+        let violation = |seed| run(seed, Some(mutant)).violation;
+        (0..10).any(|round| violation(first_seed + 4 * round).is_some_and(|it| it.what.contains("has not got")))
     });
-    assert_eq!(found, [true; 2]);
+    assert_eq!(found, [true; 3]);
 }

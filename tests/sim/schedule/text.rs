@@ -322,7 +322,7 @@ impl FromStr for Timed {
         let Some((at, act)) = text.split_once(':') else {
             return bad(
                 text,
-                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `adaptive`, `fifo`, `ledger`, \
+                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `adaptive`, `fifo`, `ledger`, `packs`, \
                  `network 3`, `calm at 9000 ms`, `without loss`, or `3000 ms: …`",
             );
         };
@@ -344,6 +344,7 @@ impl Schedule {
             Setting::Adaptive => "adaptive".to_owned(),
             Setting::Fifo => "fifo".to_owned(),
             Setting::Ledger => "ledger".to_owned(),
+            Setting::Packs => "packs".to_owned(),
             Setting::Relaxed => "relaxed".to_owned(),
         }];
         if self.setting != Setting::Seed(self.network) {
@@ -385,6 +386,7 @@ impl FromStr for Schedule {
                 None if part == "adaptive" => setting = Setting::Adaptive,
                 None if part == "fifo" => setting = Setting::Fifo,
                 None if part == "ledger" => setting = Setting::Ledger,
+                None if part == "packs" => setting = Setting::Packs,
                 None if part == "relaxed" => setting = Setting::Relaxed,
                 _ if part == "no acts" => as_drawn = false,
                 Some(("seed", it)) => setting = Setting::Seed(number(it)?),

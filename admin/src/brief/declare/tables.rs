@@ -30,8 +30,8 @@ pub(super) struct Tables {
 }
 
 impl Cluster {
-    /// Fails if a set has no master, because a file is about all of them.
-    pub async fn read(admin: &Admin, info: &ClusterInfo, name: Option<&str>) -> anyhow::Result<Cluster> {
+    /// Fails if a set has no master, because a file is about all of them. Only pruning is about those that retire.
+    pub async fn read(admin: &Admin, info: &ClusterInfo, name: Option<&str>, prunes: bool) -> anyhow::Result<Cluster> {
         let known = Vec::from_iter(info.cluster_addr_table.keys().map(String::as_str));
         let name = match (name, &known[..]) {
             (Some(name), _) if known.contains(&name) => name,
@@ -40,9 +40,12 @@ impl Cluster {
             _ => bail!("the nameservers know {}: name one with --cluster", known.join(", ")),
         };
         let declared = admin.declared_sets(info, name).await;
-        let is_retired = |set: &&String| declared.get(*set) == Some(&SetState::Retired);
+        let is_left_out = |set: &&String| match declared.get(*set) {
+            Some(SetState::Retiring) => !prunes,
+            state => state == Some(&SetState::Retired),
+        };
         let mut cluster = Cluster { name: name.to_owned(), ..Cluster::default() };
-        for set in info.cluster_addr_table[name].iter().chain(declared.keys()).filter(|set| !is_retired(set)) {
+        for set in info.cluster_addr_table[name].iter().chain(declared.keys()).filter(|set| !is_left_out(set)) {
             let master = info.broker_addr_table.get(set).and_then(|set| set.broker_addrs.get(&MASTER_ID));
             let master = master.with_context(|| format!("broker set {set} has no master now"))?;
             if !cluster.sets.contains_key(set) {

@@ -370,7 +370,7 @@ impl<'a> Finder<'a> {
     async fn tracks(&self, message: &MessageView) -> anyhow::Result<Vec<Track>> {
         let (admin, address) = (self.admin, self.address(message)?);
         let (topic, position) = (message.topic.clone(), Some(message.physical_offset));
-        let doubt = match admin.trace(address, &TraceRequest { topic, key: None, position }).await {
+        let doubt = match admin.trace(address, &TraceRequest { topic, position, ..TraceRequest::default() }).await {
             Ok(Traces { messages, .. }) => match messages.first() {
                 Some(it) => return Ok(it.groups.iter().map(|it| Track::traced(it, &TimeZone::system())).collect()),
                 None => None,
@@ -378,7 +378,7 @@ impl<'a> Finder<'a> {
             Err(error) if error.code() == Some(response::REQUEST_CODE_NOT_SUPPORTED) => None,
             Err(error) => Some(format!("the group is beyond it, but it may have failed: {error}")),
         };
-        // RocketMQ's brokers, and those without an index, tell only the groups' offsets.
+        // Without a trace only the groups' offsets are known. RocketMQ calls all before them consumed.
         let mut tracks = Vec::new();
         for group in admin.topic_consumed_by(address, &message.topic).await?.group_list {
             let track = async {

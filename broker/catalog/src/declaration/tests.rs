@@ -150,7 +150,7 @@ fn a_user_that_is_created_in_a_further_set_keeps_its_policies_in_the_first() {
     let mut cluster = Cluster::of(&["a", "b"]);
     let acl = r#"{"subject": "User:shop", "policies": [{"policyType": "Custom", "entries": [
         {"resource": "Topic:T", "actions": ["Pub"], "decision": "Allow"}]}]}"#;
-    let acl = auth::Change::PutAcl(serde_json::from_str(acl).unwrap());
+    let acl = auth::Change::PutAcl(proto::json::from_slice(acl.as_bytes()).unwrap());
     cluster.change("a", [create_user("first"), acl].map(Change::Directory));
     ["a", "b"].into_iter().for_each(|set| cluster.settle_users(set, true));
     cluster.write(propose::change_user(&cluster.0["b"], &OwnUsers::default(), &create_user("first")));
@@ -169,7 +169,7 @@ fn other_queues_in_one_set_erase_no_attribute_of_another() {
     }
     cluster.write(propose::put_topic(cluster.declaration(), "b", &topics::derived("T".into(), 16), None));
     assert!(follow::topic(&cluster.0["a"], "a", "T").is_none());
-    assert!(cluster.0["new"].attributes("T").is_some_and(is_fifo_type));
+    assert!(cluster.0["new"].attributes_to_change("T").is_some_and(is_fifo_type));
 }
 
 #[test]

@@ -454,6 +454,7 @@ impl Pull {
             group: &self.request.group,
             queue_id: self.request.queue_id,
             offset,
+            next: found.next_begin_offset,
             messages: found_messages,
             bytes: found_bytes,
             took: began.elapsed(),

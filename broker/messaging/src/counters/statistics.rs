@@ -82,6 +82,8 @@ pub struct QueueRead<'a> {
     pub queue_id: i32,
     /// Where the read began.
     pub offset: i64,
+    /// Where the next one would begin.
+    pub next: i64,
     pub messages: usize,
     pub bytes: usize,
     pub took: Duration,
@@ -156,7 +158,7 @@ impl Statistics {
     }
 
     pub fn pulled(&self, read: QueueRead<'_>) {
-        let QueueRead { topic, group, queue_id, offset, messages, bytes, took } = read;
+        let QueueRead { topic, group, queue_id, offset, next, messages, bytes, took } = read;
         if messages > 0 {
             self.pull_found.fetch_add(1, Ordering::Relaxed);
             self.all_fetched.add(messages, bytes);
@@ -164,7 +166,9 @@ impl Statistics {
             self.pull_missed.fetch_add(1, Ordering::Relaxed);
         }
         self.longest_get.fetch_max(took.as_millis() as u64, Ordering::Relaxed);
-        self.fetched.fetched(topic, group, (queue_id, offset), messages, bytes);
+        // A read without messages may have moved its consumer.
+        let end = if messages > 0 { next } else { offset };
+        self.fetched.fetched(topic, group, (queue_id, offset..end), messages, bytes);
     }
 
     fn now(&self, at: Millis) -> Sample {

@@ -138,7 +138,7 @@ impl Broker {
                 parts += 1;
                 for (entry, filter) in entries.iter().zip(filters.chunks(FILTER_BYTES)) {
                     if parts >= MOST_PARTS {
-                        let why = "the search has ended early: the topic has many packs, so name a shorter time";
+                        let why = "the older packs were not searched: query the key with a begin and an end time";
                         return if found.is_empty() { Err(OperationError::Failed(why.into())) } else { Ok(found) };
                     }
                     if !overlaps(*entry.times.start(), *entry.times.end()) || !may_have_key(filter, key) {

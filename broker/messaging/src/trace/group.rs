@@ -180,7 +180,7 @@ fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, 
         let place = Place { committed, next_pop: popped.map(|it| it.next), in_flight, ..Place::default() };
         (place, popped.map_or_else(is_locked, |it| it.orderly))
     });
-    place.fetched_to = broker.statistics.fetched.fetched_to(topic, group, *queue_id);
+    place.fetched_to = broker.statistics.fetched.last_read(topic, group, *queue_id).map(|it| it.end);
     if let Some(head) = place.committed.filter(|it| is_held_up && it < offset && record.destination() == topic) {
         place.held_up_by = search.in_queue(topic, *queue_id, head)?.map(|it| it.id());
     }

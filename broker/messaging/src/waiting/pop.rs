@@ -80,7 +80,7 @@ impl Broker {
         self.skip(name, min..offset, SkipReason::Reset);
         let GroupQueue { topic, group, queue_id } = name;
         let committed = self.catalog.offset(group, topic, *queue_id).unwrap_or(offset);
-        let fetched_to = self.statistics.fetched.fetched_to(topic, group, *queue_id).unwrap_or(committed);
+        let fetched_to = self.statistics.fetched.last_read(topic, group, *queue_id).map_or(committed, |it| it.end);
         self.reads.reset(Reader { group, topic, queue_id: *queue_id }, committed..offset, fetched_to);
         let mastership = self.mastership();
         let reset = |progress: &mut Progress| progress.reset(&name.group, &name.topic, name.queue_id, offset);

@@ -299,5 +299,9 @@ async fn a_trace_finds_a_message_in_a_pack_and_claims_no_more_than_it_knows() {
     super::traces::send_back(&broker, fate("order-4").await.0, -1).await;
     assert_eq!(fate("order-4").await.1, Fate::DeadLetter);
     assert_eq!(super::traces::traces(&broker, "Orders", "order-99").await.messages, []);
+    let (topic, key) = ("Orders".into(), Some("order-7".into()));
+    let header = proto::header::TraceRequest { topic, key, position: None, without_packs: Some(true) };
+    let answer = broker.succeed(Frame::request(request::BATON_TRACE).with_header(&header)).await;
+    assert_eq!(proto::json::from_slice::<proto::body::Traces>(&answer.body).expect("traces").messages, []);
     broker.stop().await;
 }

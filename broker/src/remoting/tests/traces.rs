@@ -26,7 +26,7 @@ async fn order(broker: &Fixture, id: &str, more: &[(&str, &str)]) -> SendMessage
 }
 
 pub(super) async fn traces(broker: &Fixture, topic: &str, key: &str) -> Traces {
-    let header = TraceRequest { topic: topic.into(), key: Some(key.into()), position: None };
+    let header = TraceRequest { topic: topic.into(), key: Some(key.into()), ..TraceRequest::default() };
     let answer = broker.succeed(Frame::request(request::BATON_TRACE).with_header(&header)).await;
     proto::json::from_slice(&answer.body).expect("traces")
 }

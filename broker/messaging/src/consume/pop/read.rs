@@ -301,7 +301,16 @@ impl Pop {
             }
             let (messages, took) = (found.messages.len(), began.elapsed());
             let bytes = found.messages.iter().map(|it| it.len()).sum();
-            let read = QueueRead { topic, group: &queue.group, queue_id, offset: from, messages, bytes, took };
+            let read = QueueRead {
+                topic,
+                group: &queue.group,
+                queue_id,
+                offset: from,
+                next: found.next_begin_offset,
+                messages,
+                bytes,
+                took,
+            };
             broker.statistics.pulled(read);
             broker.metrics.got(topic, &queue.group, messages, bytes, took);
             let decision = decide(authority, found.status, from, found.next_begin_offset);

@@ -7,6 +7,7 @@ use parking_lot::{Mutex, RwLock};
 use proto::Millis;
 use proto::body::{BrokerStatsData, BrokerStatsItem};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -41,8 +42,8 @@ pub struct Counter {
     messages: AtomicU64,
     bytes: AtomicU64,
     calls: AtomicU64,
-    /// Where the last read of each queue began. What is before that offset, consumers have fetched.
-    fetched: Mutex<BTreeMap<i32, i64>>,
+    /// The offsets of each queue's last read.
+    fetched: Mutex<BTreeMap<i32, Range<i64>>>,
     windows: Mutex<[VecDeque<Reading>; 3]>,
 }
 
@@ -97,12 +98,19 @@ impl Traffic {
         }
     }
 
-    /// Like [`Traffic::add`], for a read that began at `offset`.
-    pub fn fetched(&self, topic: &str, group: &str, (queue_id, offset): (i32, i64), messages: usize, bytes: usize) {
+    /// Like [`Traffic::add`], for a read of these offsets.
+    pub fn fetched(
+        &self,
+        topic: &str,
+        group: &str,
+        (queue_id, offsets): (i32, Range<i64>),
+        messages: usize,
+        bytes: usize,
+    ) {
         if let Some(counter) = self.counter(topic, group) {
             let mut fetched = counter.fetched.lock();
             if messages > 0 || fetched.len() < MOST_EMPTY_QUEUES || fetched.contains_key(&queue_id) {
-                fetched.insert(queue_id, offset);
+                fetched.insert(queue_id, offsets);
             }
             drop(fetched);
             if messages > 0 {
@@ -121,9 +129,9 @@ impl Traffic {
         self.get(topic, group).map_or(0.0, |it| it.figures(Unit::Messages).stats_minute.tps)
     }
 
-    /// The offset before which the group has fetched a queue, if it has read it here.
-    pub fn fetched_to(&self, topic: &str, group: &str, queue_id: i32) -> Option<i64> {
-        self.get(topic, group)?.fetched.lock().get(&queue_id).copied()
+    /// The offsets of a group's last read of a queue, if it has read it here. It has fetched all before their end.
+    pub fn last_read(&self, topic: &str, group: &str, queue_id: i32) -> Option<Range<i64>> {
+        self.get(topic, group)?.fetched.lock().get(&queue_id).cloned()
     }
 
     /// Reads all counters. Forgets those that have not changed for a day.
@@ -225,8 +233,8 @@ mod tests {
     #[test]
     fn a_counter_without_traffic_is_forgotten_after_a_day() {
         let (traffic, mut due) = (Traffic::default(), Due::default());
-        traffic.fetched("T", "G", (3, 7), 1, 10);
-        assert_eq!((traffic.fetched_to("T", "G", 3), traffic.fetched_to("T", "G", 4)), (Some(7), None));
+        traffic.fetched("T", "G", (3, 7..8), 1, 10);
+        assert_eq!((traffic.last_read("T", "G", 3), traffic.last_read("T", "G", 4)), (Some(7..8), None));
         for hour in 1..=23 {
             traffic.read(hour * 3_600_000, due.next(hour * 3_600_000));
         }
