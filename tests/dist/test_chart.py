@@ -283,8 +283,8 @@ class Cluster(IsolatedTest):
         }
         self.install()
         [job] = self.api.call("GET", "/apis/batch/v1/namespaces/mq/jobs")["items"]
-        metadata = job["metadata"] | {"generateName": "job"}
-        container = Pod(self.api, self.engine, {"metadata": metadata, "spec": job["spec"]["template"]["spec"]}).container
+        pod = {"metadata": job["metadata"] | {"generateName": "job"}, "spec": job["spec"]["template"]["spec"]}
+        container = Pod(self.api, self.engine, pod).container
         self.assertEqual(container.process.wait(TIMEOUT), 0, container.log())
         self.assertRegex(self.in_pod("baton", "export"), r"(?s)name: orders\s+type: FIFO.*name: shop")
 
