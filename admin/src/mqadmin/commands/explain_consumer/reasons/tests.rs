@@ -291,12 +291,15 @@ fn a_consumer_whose_threads_are_busy_with_one_queue_is_slow_and_does_not_hang() 
         is_slow(facts);
         facts.members[0].queues.as_mut().expect("queues")[1].1.last_consume_timestamp = LAST_MS;
     };
-    check(hangs_in_one, expect![[r#"
+    check(
+        hangs_in_one,
+        expect![[r#"
         Consumer 10.0.0.7@1 has fetched 500 messages from queue 1 of broker-a, and does not finish.
           Its application hangs: it was last given one at 2023-11-14 22:13:20. Take a thread dump.
         Also: Group billing reads topic orders: 1300 messages behind now. Each second 0 arrive, and 20 are consumed.
           At these rates the backlog is gone in 65 s.
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]
