@@ -243,11 +243,8 @@ fn a_retired_set_gives_its_dead_letters_away_and_is_forgotten() {
     wait_until("the proxy forgets the set", TIMEOUT, || !proxy_knows());
     sets.kill(1);
     sets.admin("updateTopic -c C -t orders");
-    let counts_one = |page: String| page.lines().any(|it| it.starts_with("baton_broker_sets{") && it.ends_with(" 1"));
     let controller = sets.cluster.controllers[0].address.clone();
-    wait_until("alerts forget the set", TIMEOUT, || {
-        http::get(&controller, "/metrics").is_some_and(|it| counts_one(it.1))
-    });
+    wait_until("alerts forget the set", TIMEOUT, || http::metric(&controller, "baton_broker_sets") == Some(1.0));
 
     sets.restart(1);
     assert_ne!(sets.send(1, "%DLQ%billing"), OK);
@@ -279,6 +276,9 @@ fn a_set_that_leaves_its_controllers_forgets_the_declaration() {
     sets.admin("updateTopic -c C -t orders");
     sets.admin("retireSet -b broker-b -r 1s");
     sets.node(1).stop();
+    let removal = "rm -f brokerIdentity bootIds commitlog/baton/bootIds epoch*";
+    let removed = std::process::Command::new("sh").args(["-c", removal]).current_dir(sets.node(1).store()).status();
+    assert!(removed.unwrap().success());
     sets.node(1).set_keys(&["enableControllerMode=false"]);
     sets.restart(1);
     wait_until("it takes sends", TIMEOUT, || sets.send(1, "orders") == OK);

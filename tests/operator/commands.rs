@@ -8,8 +8,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// These look for servers: a topic's brokers, all brokers, the controllers' leader.
-const LOOK_UPS: [i32; 3] = [105, 106, 1005];
+/// These look for servers: a topic's brokers, all brokers, the controllers' leader, the declared sets.
+const LOOK_UPS: [i32; 4] = [105, 106, 1005, 31060];
 /// Commands that need another cluster. `tests/walkthrough/group.rs`, `doctor.rs` and `tests/chaos` run them.
 const ELSEWHERE: [&str; 6] =
     ["addController", "removeController", "doctor", "archiveStatus", "restoreTopic", "retireSet"];
@@ -17,8 +17,12 @@ const ELSEWHERE: [&str; 6] =
 const REFUSED: &str = "resetMasterFlushOffset";
 /// It repeats until its output is closed.
 const ENDLESS: &str = "clusterRT";
-/// Requests for RocketMQ's brokers only. They leave a reset to the consumers, and each replica has users of its own.
-const FOR_ROCKETMQ: [(&str, &[i32]); 4] = [
+/// Requests for RocketMQ's brokers only. They leave a reset to the consumers, each replica has users of its own, and they
+/// have no traces.
+const FOR_ROCKETMQ: [(&str, &[i32]); 7] = [
+    ("queryMsgById", &[203, 208, 300]),
+    ("queryMsgByOffset", &[203, 208, 300]),
+    ("queryMsgByUniqueKey", &[203, 208, 300]),
     ("resetOffsetByTime", &[15, 208]),
     ("skipAccumulatedMessage", &[15, 30, 208]),
     ("copyUser", &[3001]),
@@ -26,6 +30,8 @@ const FOR_ROCKETMQ: [(&str, &[i32]); 4] = [
 ];
 /// Requests for replicas outside the SyncStateSet only. `tests/chaos/explained.rs` has such a replica.
 const FOR_OUTSIDERS: [(&str, &[i32]); 1] = [("explain", &[907])];
+/// Requests for groups that filter by tag, which the scene's group does not.
+const FOR_FILTERS: [(&str, &[i32]); 1] = [("explainConsumer", &[11])];
 
 struct Run {
     took: Duration,
@@ -108,7 +114,9 @@ fn every_command_succeeds_and_sends_what_is_documented() {
     for (name, codes) in documented().into_iter().filter(|it| !ELSEWHERE.contains(&it.0)) {
         let mut sent = sent.remove(name).unwrap_or_default();
         sent.retain(|it| !LOOK_UPS.contains(it) || codes.contains(it));
-        sent.extend(FOR_ROCKETMQ.iter().chain(&FOR_OUTSIDERS).filter(|it| it.0 == name).flat_map(|it| it.1));
+        sent.extend(
+            FOR_ROCKETMQ.iter().chain(&FOR_OUTSIDERS).chain(&FOR_FILTERS).filter(|it| it.0 == name).flat_map(|it| it.1),
+        );
         if sent != codes {
             wrong.push(format!("{name}: docs/COMMANDS.md has {codes:?}, and the command sends {sent:?}"));
         }

@@ -36,6 +36,7 @@ const REMOVED: &[&str] = &[
     "key mqbroker failoverAliasDrainMillis",
     "metric mqbroker baton_alias_sends_total",
     "metric mqnamesrv baton_namesrv_aliases",
+    "request 31042",
 ];
 /// The paths of docs/OBSERVABILITY.md.
 const ROUTES: [&str; 10] = [

@@ -29,8 +29,8 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
   waiting until they are due. [`undeleteTopic`](OPERATING.md#undo-the-deletion-of-a-topic) brings a topic back.
 - `updateTopicList` and `updateSubGroupList` also read the file of `exportMetadata`. With `-c` that file has the sum of
   all masters' queues, and each master would get so many: export with `-b`.
-- The track of a message says `CONSUMED` if the group's offset has passed it. So it also says that of a popped message
-  that waits for its retry.
+- The tracks of a message come from its [trace](TRACE.md). For RocketMQ's brokers they say `CONSUMED` whenever the
+  group's offset has passed the message.
 - Queries write a message's body to `/tmp/rocketmq/msgbodys`. If that is a link, or other users can write to it, they
   use `/tmp/rocketmq-UID/msgbodys`.
 - A topic that is deleted and created again continues its old queue offsets, because running consumers know only these.
@@ -79,8 +79,8 @@ refuse them. `true` or `false` may follow a flag |
 refuse them. Milliseconds have 13 digits, and 0 is the beginning |
 
 The numbers are the codes of the requests that a command sends. Access control lists of RocketMQ and firewalls know
-requests by them. Most commands also look for servers: 105 and 106 ask a nameserver for brokers, and 1005 asks a
-controller for the leader. `mqadmin --requests COMMAND` prints each request.
+requests by them. Most commands also look for servers: 105 and 106 ask a nameserver for brokers, 1005 asks a
+controller for the leader, and 31060 a broker for the declared sets. `mqadmin --requests COMMAND` prints each request.
 ";
 
 fn page() -> String {

@@ -190,14 +190,14 @@ fn a_queue_that_is_closed_to_readers_holds_no_new_group_up() {
 fn a_new_group_is_owed_all_since_its_creation_also_by_a_set_that_was_down() {
     let mut cluster = Cluster::of(&["a", "b"]);
     let group = SubscriptionGroupConfig { group_name: "G".into(), ..Default::default() };
-    cluster.write(propose::put_group(&cluster.0["a"], &group, 1_000));
+    cluster.write(propose::put_group(&cluster.0["a"], &group, AT.now_ms));
     cluster.change("a", follow::group(&cluster.0["a"], "G"));
     cluster.write(Recorder { set: "a", settings: &cluster.0["a"], insists: false }.group(
         "G",
         ["T".into()].into(),
         9_000,
     ));
-    assert_eq!(cluster.declaration().group("G").unwrap().reads_elsewhere_since("b", "T"), Some(1_000));
+    assert_eq!(cluster.declaration().group("G").unwrap().reads_elsewhere_since("b", "T"), Some(AT.now_ms));
 }
 
 #[test]
