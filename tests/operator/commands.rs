@@ -17,8 +17,8 @@ const ELSEWHERE: [&str; 6] =
 const REFUSED: &str = "resetMasterFlushOffset";
 /// It repeats until its output is closed.
 const ENDLESS: &str = "clusterRT";
-/// Requests for RocketMQ's brokers only. They leave a reset to the consumers, each replica has users of its own, and they
-/// have no traces.
+/// Requests for RocketMQ's brokers only. They leave a reset to the consumers, each replica has users of its own, and
+/// they have no traces.
 const FOR_ROCKETMQ: [(&str, &[i32]); 7] = [
     ("queryMsgById", &[203, 208, 300]),
     ("queryMsgByOffset", &[203, 208, 300]),

@@ -129,8 +129,8 @@
   test: grpc::tests::two_sets::a_simple_consumer_of_lite_topics_gets_those_of_both_sets_from_the_first
   edits:
     - file: broker/src/grpc/receive.rs
-      sound: '!is_lite || request.auto_renew'
-      faulty: 'true'
+      sound: 'set.read_queues > 0 && !cluster.is_in_trouble(set)'
+      faulty: 'false'
 
 - name: PackedBodiesGoOut
   what: bodies that do not fit one answer go out packed, with a wrong label
@@ -140,13 +140,13 @@
       sound: is_packed && !messages.is_empty()
       faulty: 'false'
 
-- name: NewSetForgetsTheOrder
-  what: an ordered group is unordered in a set that lacks it
-  test: grpc::tests::two_sets::a_set_that_lacks_a_group_takes_its_settings_from_the_others
+- name: NewSetLacksGroups
+  what: a new set does not get the cluster's groups
+  test: sets::a_new_set_has_users_groups_and_attributes_when_it_registers
   edits:
-    - file: broker/messaging/src/settings/on_demand.rs
-      sound: settings.into_iter().min_by_key(|group| !group.consume_message_orderly)
-      faulty: None
+    - file: broker/catalog/src/declaration/follow.rs
+      sound: 'group.settings.values().into_iter().min_by_key(|it| !it.consume_message_orderly)'
+      faulty: 'None'
 
 - name: OneEndpointUsesOneSet
   what: a producer behind a proxy sends everything to the proxy's own set
@@ -161,8 +161,8 @@
   test: grpc::tests::two_sets::a_message_without_a_group_goes_to_a_set_that_takes_it
   edits:
     - file: broker/src/grpc/produce.rs
-      sound: places_without_group(session, topic, sets, &first.id, relayed)
-      faulty: places_without_group(session, topic, sets, &first.id, relayed).into_iter().take(1).collect()
+      sound: places_without_group(session, topic, sets, &first.id, arrival.relayed())
+      faulty: places_without_group(session, topic, sets, &first.id, arrival.relayed()).into_iter().take(1).collect()
 
 - name: OldLayoutTakesSends
   what: a broker that has not heard of new queues still gets a message group into its old one

@@ -400,7 +400,7 @@
   what: a client's question about a long topic makes the nameserver drop this broker
   test: remoting::tests::new_groups::a_nameserver_is_not_asked_for_a_topic_that_cannot_exist
   edits:
-    - file: broker/src/peers/routes.rs
+    - file: broker/src/peers/nameservers.rs
       sound: 'topic.len() > MAX_RETRY_TOPIC'
       faulty: 'topic.len() > MAX_RETRY_TOPIC << 20'
 
@@ -634,7 +634,7 @@
 
 - name: SilentSetReplaysOldTopic
   what: a new group reads days of history because another broker set does not answer
-  test: remoting::tests::new_groups::without_an_answer_of_the_other_sets_a_new_group_reads_only_a_young_history
+  test: remoting::tests::new_groups::beside_an_undeclared_set_a_new_group_reads_a_young_history_and_no_other
   edits:
     - file: broker/messaging/src/consume/new_groups.rs
       sound: 'warm_beginning(&broker.store, topic, queue_id).is_some()'

@@ -223,7 +223,7 @@
   what: while the first nameserver is silent, consumers that ask the broker for their queues get none
   test: remoting::tests::new_groups::a_silent_nameserver_keeps_no_consumer_from_its_queues
   edits:
-    - file: broker/src/peers/routes.rs
+    - file: broker/src/peers/nameservers.rs
       sound: if is_last { TIMEOUT } else { NEXT_AFTER }
       faulty: TIMEOUT
 
@@ -366,11 +366,11 @@
 
 - name: PoppingGroupSkipsANewSet
   what: a group that pops skips what a new broker set has got before its first pop
-  test: remoting::tests::new_groups::a_popping_group_with_progress_on_another_broker_set_skips_nothing
+  test: sets::a_stopped_group_is_owed_the_messages_of_a_further_set
   edits:
     - file: broker/messaging/src/consume/new_groups.rs
-      sound: 'may_be_known_elsewhere(broker, group, topic).await'
-      faulty: 'false'
+      sound: 'reads_elsewhere_since(broker, &broker.catalog.settings(), group, topic)'
+      faulty: 'None::<i64>'
 
 - name: TimersWithOneKeyCountAsOne
   what: of two moved timers with one unique key only the first is delivered
