@@ -38,6 +38,7 @@ use starting::Waiting;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -309,7 +310,7 @@ async fn accept(
             }
             let Permits { of_server: permit, descriptors } = permits;
             if let Some(opened) = opened {
-                serving.connection(opened, client.unwrap_or(peer), permit.share.clone()).await;
+                serving.connection(opened, peer, client, permit.share.clone()).await;
             }
             drop(descriptors);
             // The quotas are forgotten with the address's last connection, so hanging up must not renew them.
@@ -411,7 +412,9 @@ impl Serving {
         opened.preface.peer.filter(|_| is_trusted()).map(unmapped)
     }
 
-    async fn connection(&self, opened: Opened, peer: SocketAddr, share: AddressShare) {
+    /// `client` is the one that a trusted proxy names.
+    async fn connection(&self, opened: Opened, peer: SocketAddr, client: Option<SocketAddr>, share: AddressShare) {
+        let peer = client.unwrap_or(peer);
         if let Server::Starting(waiting) = &self.server
             && !starting::is_health_check(&opened.preface)
         {
@@ -465,6 +468,7 @@ impl Serving {
                     self.stop.child_token(),
                     self.graceful_stop.clone(),
                 );
+                connection.is_proxied.store(client.is_some(), Ordering::Relaxed);
                 let (handler, limits) = (handler.clone(), self.limits.clone());
                 Box::pin(server::serve(socket, opening.input, connection, outbound, handler, limits, share)).await;
             }

@@ -1,6 +1,7 @@
 //! A disk changes messages of a broker's log while the broker is stopped.
 
 use baton_tests::cluster::{BROKER_SET, Node};
+use baton_tests::process::expect_skips;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, logs, queries, wait_until, wire};
 use proto::message::{Record, records};
 use std::fs::OpenOptions;
@@ -110,6 +111,7 @@ fn a_slave_that_was_away_for_an_epoch_repairs_a_message_near_its_end() {
 /// There is nobody to ask. Consumers get all other messages.
 #[test]
 fn a_broker_alone_goes_on_behind_a_changed_message() {
+    expect_skips();
     let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
     cluster.nameservers[0].start();
     cluster.brokers[0].start();

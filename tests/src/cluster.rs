@@ -121,7 +121,10 @@ impl Cluster {
         cluster.wait_whole();
         // A first master registers only when it has joined the cluster's declaration.
         let is_found = |it: &Node| queries::master_address(&it.address, CLUSTER_NAME, BROKER_SET).is_some();
-        wait_until("the master registers", TIMEOUT, || cluster.nameservers.iter().all(is_found));
+        // A nameserver that checks users does not tell that.
+        if !spec.nameserver_keys.iter().any(|it| it == "authenticationEnabled=true") {
+            wait_until("the master registers", TIMEOUT, || cluster.nameservers.iter().all(is_found));
+        }
         cluster
     }
 

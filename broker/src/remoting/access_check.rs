@@ -49,7 +49,9 @@ impl Rpc {
         if self.access.has_signed(connection, command) {
             return Ok(Admission::Signed);
         }
-        if row.is_public && !connection.is_stranger() {
+        // A hello is the proxy's own, although its link counts as the client's. It grants nothing.
+        let is_hello_of_proxy = command.code == request::BATON_RELAY_HELLO && connection.is_proxied();
+        if row.is_public && (!connection.is_stranger() || is_hello_of_proxy) {
             return Ok(Admission::Unsigned);
         }
         let admission = control.admit(&self.server.broker, connection, command).map_err(|refusal| {

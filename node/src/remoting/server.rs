@@ -116,6 +116,7 @@ pub struct Connection {
     state: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(crate) signs: Mutex<PeerSigning>,
     is_trusted: AtomicBool,
+    pub(crate) is_proxied: AtomicBool,
     /// The budget for answers that peers have not read. Check it before you build a large answer.
     pub output: Arc<OutputBudget>,
     /// The quota of the peer's address for work on other threads.
@@ -153,6 +154,7 @@ impl Connection {
             state: OnceLock::new(),
             signs: Mutex::default(),
             is_trusted: AtomicBool::new(false),
+            is_proxied: AtomicBool::new(false),
             output,
             long_work,
             outbound,
@@ -187,6 +189,11 @@ impl Connection {
     /// Whether the peer gets nothing without a user's signature ([`crate::listener::Gate`]).
     pub fn is_stranger(&self) -> bool {
         self.standing == Standing::Stranger && !self.is_trusted()
+    }
+
+    /// Whether one of the `trustedProxies` has opened it for a client.
+    pub fn is_proxied(&self) -> bool {
+        self.is_proxied.load(Ordering::Relaxed)
     }
 
     pub(crate) fn trust(&self) {
