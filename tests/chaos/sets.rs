@@ -256,6 +256,19 @@ fn a_retired_set_gives_its_dead_letters_away_and_is_forgotten() {
 }
 
 #[test]
+fn routes_lead_no_producer_to_a_retired_set_until_it_is_kept() {
+    let sets = Sets::start(2);
+    sets.admin("updateTopic -c C -t orders");
+    sets.wait_routed("orders", 0..2);
+    let writable = || sets.admin("topicRoute -t orders").replace(' ', "").matches(r#""perm":6"#).count();
+    assert_eq!(writable(), 2);
+    sets.admin("retireSet -b broker-b -r 1s");
+    wait_until("the route has one writable set", TIMEOUT, || writable() == 1);
+    sets.admin("retireSet -b broker-b --keep");
+    wait_until("it has both again", TIMEOUT, || writable() == 2);
+}
+
+#[test]
 fn a_reply_finds_a_requester_that_is_connected_to_another_set() {
     let sets = Sets::start(2);
     let mut requester = wire::Connection::open(sets.address(0), TIMEOUT).unwrap();

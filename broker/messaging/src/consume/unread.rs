@@ -41,7 +41,7 @@ struct Unread {
 pub struct UnreadMessages {
     /// The oldest first.
     groups: Vec<Unread>,
-    /// By topic: the oldest message that `reserve.time` keeps, and that only the log has.
+    /// By topic: the oldest message that `reserve.time` or an earlier pack keeps, and that only the log has.
     reserved: BTreeMap<String, Offset>,
 }
 
@@ -78,7 +78,16 @@ impl UnreadMessages {
             let in_queue = |id| only_in_log(topic, id, store.offset_by_time(topic, id, wall_ms().saturating_sub(ms)));
             Some((topic.clone(), store.queues_with_messages(topic).into_iter().filter_map(in_queue).min()?))
         };
-        UnreadMessages { groups, reserved: settings.topics.iter().filter_map(reserved).collect() }
+        let mut reserved: BTreeMap<_, _> = settings.topics.iter().filter_map(reserved).collect();
+        // A new group may begin in any pack, and must find no hole behind it.
+        let packs = broker.pack_table();
+        for topic in packs.topics() {
+            let in_queue = |id| only_in_log(topic, id, packs.of_queue(topic, id).next()?.1.start);
+            if let Some(position) = store.queues_with_messages(topic).into_iter().filter_map(in_queue).min() {
+                reserved.entry(topic.to_owned()).and_modify(|it| *it = position.min(*it)).or_insert(position);
+            }
+        }
+        UnreadMessages { groups, reserved }
     }
 
     /// From where on the log has to stay.

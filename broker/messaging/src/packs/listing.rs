@@ -91,7 +91,7 @@ pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
             can_be_undeleted: is_undeleting || deleted.of(topic).next().is_some(),
             needs_room: is_almost_full && !is_undeleting,
         };
-        unneeded.extend(table.of(topic).filter(|it| !it.is_dropped() && !keepers.keep(it, now_ms, log_min)).cloned());
+        unneeded.extend(keepers.unneeded(table.of(topic), now_ms, log_min).cloned());
     }
     unneeded
 }

@@ -3,6 +3,7 @@
 use catalog::{Pack, PackState};
 use proto::Offset;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// A topic fills a disk only if its packs take this part of it: 1 %.
 const PART_OF_DISK: u64 = 100;
@@ -23,8 +24,25 @@ pub struct Keepers {
 }
 
 impl Keepers {
+    /// Of a topic's packs, which are in the order of the log. Live ones go only from the front, so that a new group
+    /// finds no hole.
+    pub fn unneeded<'a>(
+        &self,
+        packs: impl Iterator<Item = &'a Arc<Pack>>,
+        now_ms: i64,
+        log_min: Offset,
+    ) -> impl Iterator<Item = &'a Arc<Pack>> {
+        let mut keeps_live = false;
+        packs.filter(move |pack| {
+            let is_live = pack.state == PackState::Live;
+            let stays = (is_live && keeps_live) || self.keep(pack, now_ms, log_min);
+            keeps_live |= is_live && stays;
+            !stays && !pack.is_dropped()
+        })
+    }
+
     /// `now_ms` is in ms since 1970, and the master's log begins at `log_min`.
-    pub fn keep(&self, pack: &Pack, now_ms: i64, log_min: Offset) -> bool {
+    fn keep(&self, pack: &Pack, now_ms: i64, log_min: Offset) -> bool {
         match pack.state {
             PackState::Dropped(_) => false,
             PackState::Hidden => self.can_be_undeleted && (!self.needs_room || pack.history.is_some()),
@@ -66,6 +84,14 @@ mod tests {
         assert!(!unread(2, 0).keep(&hidden, 2_000, 100), "these are the groups of a new topic");
         assert!(Keepers { can_be_undeleted: true, ..Keepers::default() }.keep(&hidden, 2_000, 100));
         assert!(!Keepers { can_be_undeleted: true, needs_room: true, ..Keepers::default() }.keep(&hidden, 2_000, 100));
+    }
+
+    #[test]
+    fn a_pack_stays_behind_one_that_stays() {
+        let pack = |start, id| Arc::new(Pack { log: start..start + 10, queues: vec![(id, 0..5)], ..Pack::default() });
+        let packs = [pack(0, 1), pack(10, 0), pack(20, 2)];
+        let keepers = Keepers { unread: [(0, 4)].into(), ..Keepers::default() };
+        assert_eq!(Vec::from_iter(keepers.unneeded(packs.iter(), 0, 30)), [&packs[0]]);
     }
 
     #[test]

@@ -87,6 +87,10 @@ impl Master<'_> {
                 follow::arrival(&settings, self.set(), is_first, page.entries);
             changes.splice(..0, deleted_topics.iter().flat_map(|topic| removal(self.broker, topic)));
             self.apply(changes).await?;
+            if self.settings().declaration.state(self.set()) != settings.declaration.state(self.set()) {
+                // A nameserver takes the queues' new permissions only with a new version.
+                self.apply(vec![Change::Adopt]).await?;
+            }
             self.link.advance(page.cursor);
             if self.settings().declaration.sets() != settings.declaration.sets() {
                 self.unsettle(self.all_keys());

@@ -241,8 +241,9 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<M
             packed.map_err(InternalAppendError::NotNow)?.map(MessageBytes::InMemory)
         }
     };
-    if record.is_none() && entries.is_empty() {
-        let min = broker.store.queue_bounds(topic, queue).map_or(0, |it| it.0);
+    let min = broker.store.queue_bounds(topic, queue).map_or(0, |it| it.0);
+    // A queue that was created again begins with blank slots.
+    if record.is_none() && (entries.is_empty() || due.offset < min) {
         broker.skip_gaps(&due.queue, &broker.store.gaps_before(topic, queue, offsets.start, min.min(offsets.end)));
         return Ok(None);
     }
