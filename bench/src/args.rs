@@ -25,7 +25,7 @@ pub enum Command {
     ConsumerState(ConsumerStateArgs),
     /// Measure what checksums, TLS between replicas and the archive cost in sends to three strict replicas
     Protection(ProtectionArgs),
-    /// Measure sends, reads and memory with packs beside a kept log, and a flood beyond a limit; takes 20 GB
+    /// Measure sends, reads and memory with packs beside a kept log, and a flood beyond a limit
     Packs(PacksArgs),
     /// Measure each feature through remoting, gRPC and mqproxy, beside a plain send; exit status 1 if one fails
     Features(FeaturesArgs),

@@ -10,7 +10,7 @@ use crate::sends::{PRODUCERS_AT_WORK, QUEUES, Sends};
 use crate::table::Figures;
 use admin::mqbench::args::Programs;
 use admin::mqbench::{demo, report};
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use baton_tests::{http, queries};
 use futures_util::future::try_join_all;
 use proto::code::response;
@@ -22,9 +22,9 @@ use std::time::{Duration, Instant};
 const LOG: &str = "log";
 const PACKS: &str = "packs";
 const TOPICS: usize = 64;
-/// The clusters take turns, each of which fills several files. A topic then has more bytes than the cache of blocks.
-const TURNS: u64 = 8;
-const MESSAGES_IN_TURN: u64 = 200_000;
+/// The clusters take turns, each of which fills several files.
+const TURNS: u64 = 3;
+const MESSAGES_IN_TURN: u64 = 150_000;
 const SENDS: &str = "sends, while one topic is kept";
 const READS: &str = "pulls of that topic";
 const KEYS: &str = "mappedFileSizeCommitLog=67108864\nfileReservedTime=0\ncleanResourceInterval=200";
@@ -54,10 +54,9 @@ pub async fn run(args: PacksArgs) -> anyhow::Result<ExitCode> {
         keep(&clusters, &mut figures).await
     };
     let interrupt = node::shutdown::on_signals();
-    let Some(measured) = interrupt.run_until_cancelled(measuring).await else { bail!("interrupted") };
-    measured?;
+    let measured = interrupt.run_until_cancelled(measuring).await;
     print!("{}\n{}", figures.text(), figures.ratios(LOG, PACKS, &[SENDS, READS]));
-    Ok(ExitCode::SUCCESS)
+    measured.context("interrupted")?.map(|()| ExitCode::SUCCESS)
 }
 
 /// Sends to all topics in turn.
