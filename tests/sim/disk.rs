@@ -352,6 +352,14 @@ impl StoreDisk {
         }
     }
 
+    /// Undoes [`StoreDisk::age_files`] for all files.
+    pub fn renew_files(&mut self) {
+        let files = std::fs::read_dir(self.folder().join("commitlog")).into_iter().flatten().flatten();
+        for file in files.filter_map(|it| File::options().write(true).open(it.path()).ok()) {
+            file.set_modified(SystemTime::now()).expect("the file is ours");
+        }
+    }
+
     // ---- damage
 
     fn log_file_with(&mut self, at: Offset) -> io::Result<File> {

@@ -160,10 +160,15 @@ impl World {
         let ends = self.replicas(set).iter().filter(|it| is_mixed && has_begun(it)).map(|it| it.disk.end());
         let ends = ends.chain(self.ledger.as_ref().and_then(|ledger| ledger.unprotected_from(self.ctx.now)));
         // Packs replace a slave's log only where they have replaced its master's.
-        let has_packs = self.ledger.is_some() && self.ctx.profile.has_archive;
+        let asks_master =
+            self.ledger.is_some() && self.ctx.profile.has_archive && self.brokers[index].leads().is_none();
         let kept_by_master = self.master(set).map_or(0, |master| self.brokers[master].disk.begin());
-        let ends = ends.chain((has_packs && self.brokers[index].leads().is_none()).then_some(kept_by_master));
+        let ends = ends.chain(asks_master.then_some(kept_by_master));
         let needed = ends.chain([self.ctx.truths[set.0].needed_from()]).min().unwrap_or_default();
+        if asks_master {
+            // Its files may have been aged while it was the master.
+            self.brokers[index].disk.renew_files();
+        }
         self.brokers[index].expire(&mut self.ctx, needed);
     }
 
