@@ -207,12 +207,25 @@ fn a_message_waits_for_the_earlier_ones_of_its_group_in_another_queue() {
     let created = application.receive("billing", "broker-a", 5_000).unwrap();
     sets.admin("updateTopic -b B -t orders -r 1 -w 1");
     sets.wait_routed("orders", 0..2);
-    application.send(Some(&group), "paid").unwrap();
-    assert_eq!(queries::queue_end(sets.address(1), "orders", 0), Some(1), "the group has moved");
+    // The route may come before the first set has closed its queue. Until then the group stays there.
+    let mut sent = Vec::new();
+    wait_until("the group moves", TIMEOUT, || {
+        let body = format!("step {}", sent.len());
+        application.send(Some(&group), &body).unwrap();
+        sent.push(body);
+        queries::queue_end(sets.address(1), "orders", 0) == Some(1)
+    });
     assert_eq!(application.receive("billing", "broker-b", 1_000).unwrap(), []);
     application.ack("billing", created).unwrap();
-    // A simple consumer finds the message, although it asks the other set.
-    assert_eq!(applications::bodies(&application.receive("billing", "broker-a", 10_000).unwrap()), ["paid"]);
+    // A simple consumer finds the last message too, although it asks the other set.
+    let mut received = Vec::new();
+    while received.len() < sent.len() {
+        let batch = application.receive("billing", "broker-a", 10_000).unwrap();
+        assert_ne!(batch, [], "after {received:?}");
+        received.extend(applications::bodies(&batch));
+        application.ack("billing", batch).unwrap();
+    }
+    assert_eq!(received, sent);
 }
 
 #[test]
