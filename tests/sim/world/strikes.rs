@@ -126,7 +126,16 @@ impl World {
             }),
             // Here files expire within seconds, and would take the first copy of a send that is still repeated.
             Act::Expire { .. } if self.ctx.profile.deduplicates => {}
-            Act::Expire { who } => self.each(who, node_id, World::expire),
+            Act::Expire { who } => {
+                // Masters first, because real slaves follow them within seconds.
+                for leads in [true, false] {
+                    self.each(who, node_id, |world, node| {
+                        if world.broker_index(node).is_some_and(|it| world.brokers[it].leads().is_some() == leads) {
+                            world.expire(node);
+                        }
+                    });
+                }
+            }
             Act::Jump { who, by_ms } => self.each(who, node_id, |world, node| world.jump(node, by_ms)),
             Act::Order(order) => self.order(&order, node_id),
             Act::Ambush { point, wait, act } => self.ctx.ambush = Some((point, wait, act)),
