@@ -4,6 +4,7 @@
 //! `service` runs what a broker does for clients and for the tables of its slaves.
 
 mod clients;
+mod declaration;
 mod environment;
 mod follow;
 mod grpc;

@@ -81,6 +81,9 @@ pub enum Mutant {
     TakesReconnectionForLeaving,
     HidesLostAnswers,
     ProxyMarksNoRepeat,
+    SendsWithoutLayout,
+    ClosesForOtherSets,
+    FinishesForOtherSets,
     LetsUnreadMessagesExpire,
     ListsIncompletePacks,
     ForgetsWhenGroupsWereCreated,
@@ -94,6 +97,11 @@ pub enum Mutant {
 }
 
 impl Mutant {
+    /// Whether the bug shows only when the queues of a FIFO topic change.
+    pub fn is_in_layouts(self) -> bool {
+        matches!(self, Mutant::SendsWithoutLayout | Mutant::ClosesForOtherSets | Mutant::FinishesForOtherSets)
+    }
+
     /// Whether the bug is in what replicas remember for clients.
     pub fn is_in_tables(self) -> bool {
         matches!(
@@ -237,6 +245,12 @@ pub const TOLD: &[Mutant] = &[
     Mutant::HidesLostAnswers,
     // A proxy repeats a send, and does not tell the new master.
     Mutant::ProxyMarksNoRepeat,
+    // A set takes a send by a layout that it has closed.
+    Mutant::SendsWithoutLayout,
+    // A message group moves before its old set has closed the layout.
+    Mutant::ClosesForOtherSets,
+    // A moved message group is delivered while another set has its earlier messages.
+    Mutant::FinishesForOtherSets,
 ];
 
 /// Returns the bug with this name in [`Mutant`].

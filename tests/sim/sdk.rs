@@ -92,7 +92,7 @@ impl Applications {
             consumers: (0..CLIENTS_OF_EACH_KIND).map(consumer).collect(),
             proxied,
             order: Order::default(),
-            changes_queues: ctx.mutant.is_none() && ctx.rng.chance(500),
+            changes_queues: ctx.mutant.map_or_else(|| ctx.rng.chance(500), Mutant::is_in_layouts),
             ticks: 0,
         }
     }

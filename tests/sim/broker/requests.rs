@@ -32,6 +32,7 @@ impl Broker {
         let hidden: &[&str] = match ctx.mutant {
             Some(Mutant::HidesHostRestart) => &["uncleanShutdown", "lostFlushed"],
             Some(Mutant::KeepsIdentityOfLostDisk) => &["uncleanShutdown", "lostFlushed", "earlierBootIds"],
+            Some(Mutant::SendsWithoutLayout) => &[proto::forward::LAYOUT],
             Some(Mutant::HidesOlderStore) => &["earlierBootIds"],
             Some(Mutant::HidesThatItCannotLead) => &["withdrawnEpoch", "diskProbeAgeMills"],
             Some(Mutant::BeginsLostSetsAnew) if request.ext.get("promisedEpoch") != Some("0") => &["promisedEpoch"],

@@ -310,7 +310,7 @@ impl Broker {
 
     /// Takes a request of another replica, or an answer to one of this broker's.
     pub(super) fn on_remoting(&mut self, ctx: &mut SimContext, conn: ConnId, mut command: Frame) {
-        let node = self.node;
+        let (node, set) = (self.node, self.set);
         let Some(it) = self.service_mut() else { return };
         if let Some(Outgoing::Open(from, end, _)) = it.outgoing.get(&conn) {
             if !command.is_response() {
@@ -325,6 +325,7 @@ impl Broker {
                 hide_queue_ends(&mut command);
             }
             memory::withhold_edits(ctx, &mut command);
+            super::declaration::misreport_other_sets(ctx, set, &mut command);
             return end.answer(command);
         }
         if command.is_response() {

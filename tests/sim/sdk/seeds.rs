@@ -83,6 +83,16 @@ fn each_check_of_message_groups_finds_a_planted_bug() {
 }
 
 #[test]
+fn each_rule_of_layouts_is_needed_for_the_order() {
+    let planted = [Mutant::SendsWithoutLayout, Mutant::ClosesForOtherSets, Mutant::FinishesForOtherSets];
+    let found = all(0..planted.len() as u64, |index| {
+        let violation = |seed| run(seed, Some(planted[index as usize])).violation;
+        (1..=10).any(|seed| violation(seed).is_some_and(|it| it.rule == "fifo"))
+    });
+    assert_eq!(found, [true; 3]);
+}
+
+#[test]
 fn a_send_that_a_proxy_repeats_without_its_mark_is_found_twice() {
     let schedule = "fifo; calm at 12000 ms; 3000 ms: kill a.master for 500 ms; 4000 ms: kill b.master for 500 ms; \
                     8000 ms: pause a.master for 3000 ms; 8500 ms: kill b.master for 1000 ms";
