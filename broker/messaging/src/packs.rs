@@ -52,7 +52,7 @@ pub struct Packs {
     /// As of the last look at the disks, for the topics that [`usage::watched`] names.
     pub usage: ArcSwap<BTreeMap<String, TopicStorage>>,
     /// By the pack's name, the queue and the first offset.
-    blocks: Mutex<Cache<(String, i32, i64), Arc<Block>, { 24 << 20 }>>,
+    blocks: Mutex<Cache<(String, i32, i64), Arc<Block>, { 16 << 20 }>>,
     indexes: Mutex<Cache<String, Arc<Index>, { 4 << 20 }>>,
     wanted: load::Wanted,
 }

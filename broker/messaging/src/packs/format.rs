@@ -15,7 +15,7 @@ use std::ops::{Range, RangeInclusive};
 
 pub const INDEX: &str = "index";
 /// A block ends with the message that reaches this size.
-pub(super) const BLOCK_BYTES: usize = 512 << 10;
+pub(super) const BLOCK_BYTES: usize = 384 << 10;
 pub const FILTER_BYTES: usize = 4 << 10;
 pub const FILTERS_IN_PART: usize = 256;
 const BITS_OF_KEY: u64 = 5;
