@@ -20,6 +20,7 @@ fn no_first_message_of_a_queue_is_skipped() {
 
 /// On several brokers in turn, because each keeps the offsets of all its deleted topics.
 #[test]
+#[ignore = "needs optimized programs: make large"]
 fn none_of_a_million_is_skipped() {
     (0..20).for_each(|_| pop_and_pull(1, 50_000));
 }

@@ -141,7 +141,7 @@ fn with_20_gb_sent(spec: ClusterSpec) -> Cluster {
 }
 
 #[test]
-#[ignore = "takes some minutes: see CONTRIBUTING.md"]
+#[ignore = "needs optimized programs: make large"]
 fn after_20_gb_a_group_reads_all_although_masters_die_and_the_bucket_is_away_for_a_minute() {
     let Some(mut server) = S3Server::start() else { return };
     let mut cluster = with_20_gb_sent(with_archive(spec(server.broker_keys())));
@@ -156,7 +156,7 @@ fn after_20_gb_a_group_reads_all_although_masters_die_and_the_bucket_is_away_for
 }
 
 #[test]
-#[ignore = "takes some minutes: see CONTRIBUTING.md"]
+#[ignore = "needs optimized programs: make large"]
 fn after_20_gb_a_group_reads_all_although_each_disk_was_replaced() {
     let mut cluster = with_20_gb_sent(expiring_at_once());
     replace_each_disk(&mut cluster);
