@@ -205,6 +205,11 @@ impl Declaration {
         DeclarationFile { data_version: self.version, is_detached: self.is_detached, entries }
     }
 
+    /// The version, if it alone stands for this copy.
+    pub fn attached_version(&self) -> Option<DataVersion> {
+        (!self.is_detached).then_some(self.version)
+    }
+
     pub fn count(&self) -> usize {
         self.entries.iter().map(RedBlackTreeMapSync::size).sum()
     }

@@ -189,7 +189,7 @@ impl Catalog {
                 }
                 let continued = has.filter(|_| request.takes_delta);
                 match continued.and_then(|has| self.shared.deltas.lock().between(has.settings, version.settings)) {
-                    None => SyncBody::with_settings(&self.settings()),
+                    None => SyncBody::with_settings(&self.settings(), request.declaration),
                     delta => SyncBody { delta, ..SyncBody::default() },
                 }
             }
@@ -202,7 +202,7 @@ impl Catalog {
 
     /// All settings, as a slave without any would get them.
     pub fn whole_settings(&self) -> SyncBody {
-        SyncBody::with_settings(&self.settings())
+        SyncBody::with_settings(&self.settings(), None)
     }
 
     /// The same for the progress.

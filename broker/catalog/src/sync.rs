@@ -14,7 +14,7 @@ use auth::Directory;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
-use proto::body::{MessageRequestModeTable, SubscriptionGroupWrapper};
+use proto::body::{DataVersion, MessageRequestModeTable, SubscriptionGroupWrapper};
 use proto::header::{HeaderError, Member, PackedFields, PackedHeader};
 use proto::remoting::MAX_FRAME;
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -56,6 +56,8 @@ pub struct SyncRequest {
     pub wait: Millis,
     /// Whether [`SyncBody::delta`] is enough. A slave that has lost its tables needs whole ones.
     pub takes_delta: bool,
+    /// The version of the slave's declaration, which may be far larger than the set's own tables.
+    pub declaration: Option<DataVersion>,
     pub wants: Wanted,
 }
 
@@ -115,6 +117,9 @@ pub struct SyncBody {
     pub directory: Option<Arc<Directory>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub declaration: Option<DeclarationFile>,
+    /// The declaration is left out, because the request has named its version.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_same_declaration: bool,
     /// The users whose password is the shared secret. `directory` has a random one for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub users_with_secret: Vec<String>,
@@ -145,13 +150,16 @@ pub struct SyncBody {
 }
 
 impl SyncBody {
-    pub(crate) fn with_settings(settings: &Settings) -> SyncBody {
+    /// `known` is the version of the declaration that the receiver has.
+    pub(crate) fn with_settings(settings: &Settings, known: Option<DataVersion>) -> SyncBody {
+        let has_same_declaration = known.is_some() && known == settings.declaration.attached_version();
         SyncBody {
             topics: Some(settings.topics.to_file()),
             groups: Some(settings.groups.to_file()),
             request_modes: Some(settings.modes.clone()),
             directory: Some(settings.directory.clone()),
-            declaration: Some(settings.declaration.to_file()),
+            declaration: (!has_same_declaration).then(|| settings.declaration.to_file()),
+            has_same_declaration,
             ..SyncBody::default()
         }
     }
@@ -242,6 +250,7 @@ const WAIT: &str = "waitMills";
 pub const APPLIED: &str = "appliedUpdate";
 const LEARNER: &str = "learner";
 const TAKES_DELTA: &str = "takesDelta";
+const DECLARATION: &str = "declarationVersion";
 /// In a request: the answer may be compressed. In an answer: the body is.
 const COMPRESSED: &str = "compressed";
 
@@ -295,6 +304,7 @@ impl PackedHeader for SyncRequest {
         let takes_delta: Option<bool> = Member::get(ext, REQUEST, TAKES_DELTA)?;
         let applied: i64 = Member::get(ext, REQUEST, APPLIED)?;
         let is_learner: Option<bool> = Member::get(ext, REQUEST, LEARNER)?;
+        let declaration: Option<String> = Member::get(ext, REQUEST, DECLARATION)?;
         Ok(SyncRequest {
             broker_id: Member::get(ext, REQUEST, BROKER_ID)?,
             has: SyncVersion::get(ext, REQUEST)?,
@@ -302,6 +312,7 @@ impl PackedHeader for SyncRequest {
             is_learner: is_learner == Some(true),
             wait: wait.max(0) as Millis,
             takes_delta: takes_delta == Some(true),
+            declaration: declaration.and_then(|it| proto::json::from_slice(it.as_bytes()).ok()),
             wants: Wanted::get(ext)?,
         })
     }
@@ -315,6 +326,7 @@ impl PackedHeader for SyncRequest {
         // A master of format 4 compresses only if it is asked to.
         Packing::Zlib.put(ext);
         self.takes_delta.then_some(true).put(ext, TAKES_DELTA);
+        self.declaration.and_then(|it| String::from_utf8(proto::json::to_vec(&it)).ok()).put(ext, DECLARATION);
         self.wants.put(ext);
     }
 }

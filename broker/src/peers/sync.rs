@@ -205,6 +205,10 @@ impl<'a> Session<'a> {
                     is_learner: config.async_learner || lacks_packs,
                     wait: if may_be_held { wait.as_millis() as u64 } else { 0 },
                     takes_delta: !catalog.is_lost(),
+                    // Only the first answer of a mastership is likely to be no delta, and polls are many.
+                    declaration: (has.master_epoch != self.following.epoch && !catalog.is_lost())
+                        .then(|| catalog.settings().declaration.attached_version())
+                        .flatten(),
                     wants: Wanted::Beginning,
                 };
                 self.poll(request).await?

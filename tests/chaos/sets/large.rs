@@ -11,12 +11,16 @@ use std::time::{Duration, Instant};
 const SETS: usize = 10;
 const TOPICS: usize = 100_000;
 const LIST: usize = 1_000;
-const ROUNDS: usize = 9;
+const ROUNDS: usize = 15;
 
-fn median(mut measure: impl FnMut(usize) -> Duration) -> Duration {
-    let mut times: Vec<Duration> = (0..ROUNDS).map(&mut measure).collect();
+fn median(mut times: Vec<Duration>) -> Duration {
     times.sort();
-    times[ROUNDS / 2]
+    times[times.len() / 2]
+}
+
+fn print_failovers(cluster: &mut Cluster, topics: usize) {
+    let (elections, sends) = (0..ROUNDS).map(|_| failover(cluster)).unzip();
+    println!("with {topics} topics: elected after {:?}, a send after {:?}", median(elections), median(sends));
 }
 
 fn time_until(holds: impl Fn() -> bool, since: Instant) -> Duration {
@@ -27,8 +31,9 @@ fn time_until(holds: impl Fn() -> bool, since: Instant) -> Duration {
     since.elapsed()
 }
 
-/// From the death of the first set's master until a send to one of its slaves is acknowledged.
-fn failover(cluster: &mut Cluster) -> Duration {
+/// From the death of the first set's master until the controller names another, and until a send to one of its slaves
+/// is acknowledged.
+fn failover(cluster: &mut Cluster) -> (Duration, Duration) {
     cluster.wait_whole();
     let master = cluster.wait_master();
     let slave = cluster.brokers[(master + 1) % 3].address.clone();
@@ -39,7 +44,7 @@ fn failover(cluster: &mut Cluster) -> Duration {
     std::thread::sleep(Duration::from_secs(3));
     let killed = Instant::now();
     cluster.brokers[master].kill();
-    let took = time_until(sends, killed);
+    let took = (time_until(|| cluster.master().is_some(), killed), time_until(sends, killed));
     cluster.brokers[master].start();
     took
 }
@@ -50,7 +55,7 @@ fn what_100_000_topics_cost() {
     let mut sets = Sets { others: Vec::new(), cluster: Cluster::start(ClusterSpec::one_controller()) };
     (1..SETS).for_each(|_| sets.add());
     sets.admin("updateTopic -c C -t orders -r 1 -w 1");
-    println!("failover with 1 topic: {:?}", median(|_| failover(&mut sets.cluster)));
+    print_failovers(&mut sets.cluster, 1);
 
     let began = Instant::now();
     for first in (0..TOPICS).step_by(LIST) {
@@ -61,7 +66,7 @@ fn what_100_000_topics_cost() {
         assert_eq!(answer.code, OK, "{:?}", answer.remark);
     }
     println!("{TOPICS} topics declared in {:?}", began.elapsed());
-    println!("failover with {TOPICS} topics: {:?}", median(|_| failover(&mut sets.cluster)));
+    print_failovers(&mut sets.cluster, TOPICS);
 
     let change = |round: usize| {
         std::thread::sleep(Duration::from_secs(1));
@@ -71,5 +76,5 @@ fn what_100_000_topics_cost() {
             |set| sets.topic(set, "orders").is_some_and(|it| it.attributes.get("expireUnread") == Some(&value));
         time_until(|| (0..SETS).all(has_it), began)
     };
-    println!("a change reaches {SETS} sets in {:?}", median(change));
+    println!("a change reaches {SETS} sets in {:?}", median((0..ROUNDS).map(change).collect()));
 }

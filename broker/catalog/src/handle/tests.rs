@@ -301,3 +301,31 @@ async fn users_that_a_promotion_creates_are_on_disk() {
     new.catalog.change(put("T")).await.expect("written after the promotion");
     assert!(is_saved());
 }
+
+#[tokio::test]
+async fn a_new_master_sends_no_declaration_that_the_slave_has() {
+    use crate::declaration::propose::set_state;
+    let (master, slave) = (Replica::new(), Replica::new());
+    let declare = async |set: &str| {
+        let entries = set_state(&master.catalog.settings().declaration, set, proto::body::SetState::Serving);
+        let change = Change::Declare(entries.into_iter().map(Arc::new).collect());
+        master.catalog.change(vec![change]).await.expect("changed");
+    };
+    let is_sent_in = async |epoch: Epoch| {
+        master.catalog.become_master(epoch).await.expect("the master");
+        slave.catalog.follow(epoch).await.expect("a slave");
+        let declaration = slave.catalog.settings().declaration.attached_version();
+        let request = SyncRequest { has: NOTHING, declaration, ..SyncRequest::default() };
+        let request = proto::remoting::Frame::request(0).with_header(&request).header().expect("readable");
+        let (version, body) = master.catalog.lacking(&request, || 0).expect("tables");
+        let is_sent = body.declaration.is_some();
+        slave.catalog.take(version, body).await.expect("taken");
+        assert_eq!(slave.catalog.settings().declaration, master.catalog.settings().declaration);
+        is_sent
+    };
+    master.catalog.become_master(Epoch(1)).await.expect("the master");
+    declare("a").await;
+    assert_eq!([is_sent_in(Epoch(2)).await, is_sent_in(Epoch(3)).await], [true, false]);
+    declare("b").await;
+    assert!(is_sent_in(Epoch(4)).await);
+}

@@ -126,6 +126,7 @@ impl OwnedSettings {
             |file: &&DeclarationFile| (file.data_version, file.is_detached) != (own.version, own.is_detached);
         let declaration = match &body.declaration {
             Some(file) => Some(file).filter(is_other).map(Declaration::from_file),
+            None if body.has_same_declaration => None,
             // These are the tables of a master that does not follow the declaration.
             None => (own.count() > 0 && !own.is_detached && is_from_master).then(|| own.detached()),
         };

@@ -21,7 +21,7 @@ use proto::ha::SlaveKind;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a member may be disconnected before the master proposes its removal. A reconnect takes about 10 ms. Strict
+/// How long a member may be disconnected before the master proposes its removal. A reconnect takes a few ms. Strict
 /// writes wait in this time, so it is a large part of the pause after a slave's death (target: 200 ms).
 pub const DISCONNECT_GRACE_MS: Millis = 100;
 /// The grace for a member that has not connected since this replica became master. Such a member needs longer, because

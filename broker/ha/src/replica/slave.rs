@@ -30,7 +30,7 @@ pub const JAVA_BEHIND_TRIES: u32 = 20;
 const JAVA_BEHIND_TRIES_BEFORE_LOSS: u32 = 1_200;
 
 /// First pause between two connections. A new master opens its HA port within milliseconds after its slaves hear of it.
-pub const FIRST_RETRY_MS: Millis = 10;
+pub const FIRST_RETRY_MS: Millis = 2;
 const LONGEST_RETRY_MS: Millis = 500;
 /// How many of the last bytes are compared with the master's. They contain some messages, whose timestamps and ids no
 /// other log has.

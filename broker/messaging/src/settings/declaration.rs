@@ -102,6 +102,10 @@ pub(crate) async fn run(broker: Arc<Broker>, stop: CancellationToken) {
 async fn work(broker: &Arc<Broker>, mastership: &Mastership) {
     let declarer = &mastership.declarer;
     broker.until_tables_are_adopted(mastership).await;
+    if broker.catalog.is_current() {
+        // The first step reads the whole declaration. The requests that have waited for the failover go first.
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
     loop {
         match step(broker, mastership).await {
             Ok(()) if !declarer.unsettled.lock().is_empty() => tokio::task::yield_now().await,
