@@ -397,7 +397,8 @@ impl Replica {
                 let fences = *mastership.core.in_sync().committed() == set;
                 let purpose = if fences { ProposalPurpose::Fence } else { ProposalPurpose::Change };
                 if mastership.logged_proposal.replace((set.clone(), set_epoch)) != mastership.logged_proposal {
-                    info!(epoch = mastership.epoch.get(), ?set, set_epoch, ?purpose, "proposing a SyncStateSet");
+                    let (epoch, leavers) = (mastership.epoch.get(), mastership.core.leavers(env.now()));
+                    info!(epoch, ?set, set_epoch, ?purpose, ?leavers, "proposing a SyncStateSet");
                 }
                 env.propose(mastership.epoch, set, set_epoch, purpose);
             }

@@ -602,6 +602,19 @@ impl Master {
         next.into_iter().collect()
     }
 
+    /// For the log: the members that have to leave, each with the cause.
+    pub fn leavers(&self, now: Millis) -> BTreeMap<BrokerId, &'static str> {
+        let cause = |id| match self.slaves.get(&id) {
+            Some(slave) if slave.kind == SlaveKind::Learner => "is a learner",
+            _ if !self.is_lost(now, id) && self.stalled.contains_key(&id) => "keeps answers to consumers waiting",
+            _ if !self.is_lost(now, id) => "lacks topics or groups",
+            Some(slave) if slave.link().is_some() && slave.suspicion.is_confirmed() => "is silent",
+            Some(slave) if slave.link().is_some() => "does not keep up with the log",
+            _ => "is not connected",
+        };
+        self.in_sync.committed().iter().filter(|id| self.must_leave(now, **id)).map(|id| (*id, cause(*id))).collect()
+    }
+
     fn must_leave(&self, now: Millis, id: BrokerId) -> bool {
         // A member may come back as a learner. It cannot be elected then, so it must not count as a copy.
         let is_learner = self.slaves.get(&id).is_some_and(|slave| slave.kind == SlaveKind::Learner);
