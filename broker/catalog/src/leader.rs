@@ -106,6 +106,8 @@ struct Slave {
     connection: Connection,
     /// Whether the slave writes its files before its next poll.
     is_saving: bool,
+    /// When it was last done with its files. It could take no update before.
+    saved_at: Millis,
     /// The oldest update that answers have waited for, and that the slave lacks.
     oldest_missing: Option<Awaited>,
     standing: Standing,
@@ -202,6 +204,9 @@ impl Leader {
         // The slave has applied what answers wait for, or at least all that it was sent.
         let keeps_up = is_of_this_mastership && position.applied >= wanted.min(position.has.offsets.max(1));
         let slave = self.slaves.entry(id).or_default();
+        if slave.is_saving || slave.position.has.settings < self.newest.settings {
+            slave.saved_at = now;
+        }
         slave.position = if is_of_this_mastership { position } else { SlavePosition::default() };
         slave.connection = Connection::Open { polled_at: now };
         slave.is_saving = false;
@@ -240,7 +245,8 @@ impl Leader {
             slave.update_standing(now, self.awaited);
             let SlavePosition { has, applied, .. } = slave.position;
             let lacks_settings = has.settings < self.newest.settings;
-            let time_for_files = if lacks_settings || slave.is_saving { METADATA_STALL_MS } else { 0 };
+            let has_files = lacks_settings || slave.is_saving || now < slave.saved_at + self.member_timeout;
+            let time_for_files = if has_files { METADATA_STALL_MS } else { 0 };
             let stalls_answers = slave.is_overdue(now, self.member_timeout.max(time_for_files));
             let state = if self.members.contains(id) && stalls_answers {
                 MetadataState::Stalled
