@@ -19,8 +19,9 @@ fn median(mut times: Vec<Duration>) -> Duration {
 }
 
 fn print_failovers(cluster: &mut Cluster, topics: usize) {
-    let (elections, sends) = (0..ROUNDS).map(|_| failover(cluster)).unzip();
-    println!("with {topics} topics: elected after {:?}, a send after {:?}", median(elections), median(sends));
+    let rounds = Vec::from_iter((0..ROUNDS).map(|_| failover(cluster)));
+    let [ended, elected, sent] = [0, 1, 2].map(|step| median(rounds.iter().map(|it| it[step]).collect()));
+    println!("with {topics} topics: ended after {ended:?}, elected after {elected:?}, a send after {sent:?}");
 }
 
 fn time_until(holds: impl Fn() -> bool, since: Instant) -> Duration {
@@ -31,9 +32,9 @@ fn time_until(holds: impl Fn() -> bool, since: Instant) -> Duration {
     since.elapsed()
 }
 
-/// From the death of the first set's master until the controller names another, and until a send to one of its slaves
-/// is acknowledged.
-fn failover(cluster: &mut Cluster) -> (Duration, Duration) {
+/// From the signal that kills the first set's master until its process has ended, until the controller names another,
+/// and until a send to one of its slaves is acknowledged.
+fn failover(cluster: &mut Cluster) -> [Duration; 3] {
     cluster.wait_whole();
     let master = cluster.wait_master();
     let slave = cluster.brokers[(master + 1) % 3].address.clone();
@@ -44,7 +45,7 @@ fn failover(cluster: &mut Cluster) -> (Duration, Duration) {
     std::thread::sleep(Duration::from_secs(3));
     let killed = Instant::now();
     cluster.brokers[master].kill();
-    let took = (time_until(|| cluster.master().is_some(), killed), time_until(sends, killed));
+    let took = [killed.elapsed(), time_until(|| cluster.master().is_some(), killed), time_until(sends, killed)];
     cluster.brokers[master].start();
     took
 }

@@ -364,12 +364,12 @@
       sound: 'free != FreeSpace::Forced'
       faulty: 'true'
 
-- name: PoppingGroupSkipsANewSet
-  what: a group that pops skips what a new broker set has got before its first pop
+- name: StoppedGroupSkipsANewSet
+  what: a stopped group is not owed what a new broker set gets meanwhile
   test: sets::a_stopped_group_is_owed_the_messages_of_a_further_set
   edits:
     - file: broker/messaging/src/consume/new_groups.rs
-      sound: 'reads_elsewhere_since(broker, &broker.catalog.settings(), group, topic)'
+      sound: 'reads_elsewhere_since(broker, settings, group, topic)'
       faulty: 'None::<i64>'
 
 - name: TimersWithOneKeyCountAsOne
