@@ -5,8 +5,8 @@
 # Before a first build it downloads the Rust crates. For the programs (debug, release) it prints how long the build takes.
 set -eu
 target=$1 profile=$2
-# `VecDeque::pop_front_if` needs Rust 1.93.
-OLDEST_RUST=93
+# Cargo.toml names the same version.
+OLDEST_RUST=100
 # MiB of memory for each part of RocksDB that is being compiled, and the number of parts. g++ 12 takes some 1,250 MiB,
 # but not for all parts at the same moment.
 PART_MIB=1000 PARTS=8
@@ -53,7 +53,7 @@ $c_compiler --version >/dev/null 2>&1 ||
 
 # macOS has the commands c++ and cc even without a compiler.
 compiler="$compiler${CXXFLAGS:+ $CXXFLAGS}"
-cure="install g++ 11 or clang 13 or newer with its standard library, name it in CXX"
+cure="install GCC 16 with its standard library, name it in CXX"
 [ "${system%% *}" = Linux ] || cure="run 'xcode-select --install'"
 echo 'enum class E { a }; int main() { using enum E; }' |
     $compiler -std=c++20 -x c++ -include span -include chrono -fsyntax-only - >/dev/null 2>&1 ||

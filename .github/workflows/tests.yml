@@ -22,7 +22,17 @@ jobs:
       - uses: actions/setup-java@v4
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.27"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
+      - run: rustup update stable
       # With micromamba, `make` gets nextest ready-made.
       - uses: mamba-org/setup-micromamba@v2
         with:

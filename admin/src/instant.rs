@@ -24,7 +24,7 @@ fn parse_at(text: &str, zone: &TimeZone, now_ms: i64) -> Option<i64> {
         // Brokers take a time before 1970 for the end of a queue.
         return Some(now_ms.saturating_sub(span_ms(ago)?).max(0));
     }
-    let local = || Some(civil(text)?.to_zoned(zone.clone()).ok()?.timestamp());
+    let local = || Some(civil(text)?.to_zoned_datetime(zone.clone()).ok()?.timestamp());
     text.parse::<Timestamp>().ok().or_else(local).map(Timestamp::as_millisecond)
 }
 

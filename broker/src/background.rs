@@ -110,7 +110,7 @@ pub async fn every_second(server: Arc<Server>, stop: CancellationToken) {
             let advice = "start the other replicas with the same `brokerName`, or ask `mqadmin explain` about them";
             tracing::warn!(name, advice, "this broker set has had one in-sync replica for minutes: nothing is copied");
         }
-        broker.statistics.sample(monotonic_ms(), jiff::Zoned::now().date());
+        broker.statistics.sample(monotonic_ms(), jiff::ZonedDateTime::now().date());
         if second % EXPIRY_PERIOD == 0 {
             server.expire_clients();
             broker.expire_consumers();

@@ -88,6 +88,7 @@ pub fn authorities(key: &'static str, path: &str) -> Result<rustls::RootCertStor
     files::ConfiguredFile { key, path }.roots()
 }
 
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, as LIMITS says; Cargo.toml says why it is used")]
 pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -14,7 +14,7 @@ pub use expected::surplus;
 use crate::remoting::{Frame, PackedFields};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 
 pub const ACCESS_KEY: &str = "AccessKey";

@@ -235,7 +235,7 @@ impl MasterPacket {
         let (Some(max_offset), Some(last_epoch)) = (i64_at(buf, 8), i32_at(buf, 16).map(Epoch)) else {
             return Ok(Decoded::NeedMore(used));
         };
-        let entries = buf[MASTER_HANDSHAKE_HEADER_SIZE..used].chunks_exact(EPOCH_ENTRY_SIZE);
+        let entries = buf[MASTER_HANDSHAKE_HEADER_SIZE..used].as_chunks::<EPOCH_ENTRY_SIZE>().0.iter();
         let entries =
             entries.filter_map(|it| Some(EpochEntry { epoch: Epoch(i32_at(it, 0)?), start: i64_at(it, 4)? })).collect();
         Ok(Decoded::Complete(MasterPacket::Handshake(MasterHandshake { max_offset, last_epoch, entries }), used))

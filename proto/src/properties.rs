@@ -172,7 +172,7 @@ pub fn get<'a>(properties: &'a str, name: &str) -> Option<&'a str> {
 
 /// The usable pairs of a property string. Parse it once if there are several questions about it.
 #[derive(Clone, Debug)]
-pub struct Pairs<'a>(SmallVec<[(&'a str, &'a str); 10]>);
+pub struct Pairs<'a>(SmallVec<(&'a str, &'a str), 10>);
 
 impl<'a> Pairs<'a> {
     pub fn of(properties: &'a str) -> Pairs<'a> {

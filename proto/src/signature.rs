@@ -24,7 +24,7 @@
 use crate::remoting::Frame;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 /// Bytes of a nonce and of a challenge. With this many, two random ones never are the same.

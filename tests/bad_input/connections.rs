@@ -4,7 +4,7 @@
 use baton_tests::cluster::{Node, free_port};
 use baton_tests::{Cluster, ClusterSpec, queries, wire};
 use proto::remoting::Frame;
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;

@@ -31,7 +31,7 @@ use baton_tests::proxy::Mqproxy;
 use baton_tests::readers::Readers;
 use baton_tests::{Load, loudly};
 use rand_xoshiro::Xoshiro256PlusPlus;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};

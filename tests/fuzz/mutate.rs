@@ -1,7 +1,7 @@
 //! Makes small changes to valid bytes. libFuzzer does the same, but also sees which code the bytes reach.
 
 use rand_xoshiro::Xoshiro256PlusPlus;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// Numbers that often break lengths, offsets and ids.
 const EDGES: [i64; 14] =

@@ -1,7 +1,7 @@
 //! The only source of random numbers in a run. It names its algorithm, so a seed always gives the same numbers.
 
 use rand_xoshiro::Xoshiro256PlusPlus;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng};
 
 pub struct Rng(Xoshiro256PlusPlus);
 

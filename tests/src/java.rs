@@ -11,8 +11,11 @@ use std::time::Duration;
 
 const VERSION: &str = "5.5.0";
 
-/// The JVMs of the tests run for seconds, and share few cores. These options save processor time at their start.
-pub(crate) const QUICK_START: [&str; 5] = [
+/// The JVMs of the tests run for seconds, and share few cores. These options save processor time at their start, and
+/// allow what RocketMQ's Netty does, so that the JVM prints no warning.
+pub(crate) const QUICK_START: [&str; 7] = [
+    "--enable-native-access=ALL-UNNAMED",
+    "--sun-misc-unsafe-memory-access=allow",
     "-XX:TieredStopAtLevel=1",
     "-XX:+UseSerialGC",
     "-XX:-UsePerfData",
@@ -20,7 +23,7 @@ pub(crate) const QUICK_START: [&str; 5] = [
     "-XX:-BytecodeVerificationRemote",
 ];
 
-/// What RocketMQ's servers need from a JDK 17, with little memory.
+/// What RocketMQ's servers need from the JDK, with little memory.
 const SERVER_OPTIONS: [&str; 8] = [
     "-Xms256m",
     "-Xmx1g",

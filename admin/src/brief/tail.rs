@@ -112,7 +112,7 @@ async fn read(
 
 fn text(message: &MessageView) -> String {
     let body = str::from_utf8(&message.body).map_or_else(|_| message.body.escape_ascii().to_string(), one_line);
-    let time = stored(message).to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T").to_string();
+    let time = stored(message).to_zoned_datetime(jiff::tz::TimeZone::system()).strftime("%F %T").to_string();
     let labels = [("tag", message.tags()), ("key", message.keys())].into_iter();
     let labels: String = labels.filter_map(|(name, it)| Some(format!(", {name} {}", one_line(it?)))).collect();
     format!("{body}\t({time}{labels})\n")

@@ -51,7 +51,7 @@ fn bucket(name: &str, buckets: u32) -> u32 {
 /// topicStatus shows for an empty queue.
 pub fn instant(millis: i64, zone: &TimeZone) -> String {
     match Timestamp::from_millisecond(millis) {
-        Ok(at) if millis > 0 => at.to_zoned(zone.clone()).strftime("%Y-%m-%d %H:%M:%S,%3f").to_string(),
+        Ok(at) if millis > 0 => at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S,%3f").to_string(),
         _ => String::new(),
     }
 }
@@ -59,7 +59,7 @@ pub fn instant(millis: i64, zone: &TimeZone) -> String {
 /// Returns `yyyyMMddHHmmssSSS` in this time zone. `millis` counts from 1970.
 pub fn digits(millis: i64, zone: &TimeZone) -> String {
     let at = Timestamp::from_millisecond(millis).unwrap_or_default();
-    at.to_zoned(zone.clone()).strftime("%Y%m%d%H%M%S%3f").to_string()
+    at.to_zoned_datetime(zone.clone()).strftime("%Y%m%d%H%M%S%3f").to_string()
 }
 
 /// Returns `yyyy-MM-dd HH:mm:ss` in this time zone. `millis` counts from 1970. 0 gives `N/A`, as consumerProgress shows

@@ -39,7 +39,7 @@ pub(crate) fn of_group(group: &GroupTrace, zone: &TimeZone) -> Timeline {
 }
 
 pub(crate) fn time(ms: i64, zone: &TimeZone) -> String {
-    let zoned = Timestamp::from_millisecond(ms).map(|it| it.to_zoned(zone.clone()));
+    let zoned = Timestamp::from_millisecond(ms).map(|it| it.to_zoned_datetime(zone.clone()));
     zoned.map_or_else(|_| ms.to_string(), |it| it.strftime("%F %T%.3f").to_string())
 }
 

@@ -1,7 +1,7 @@
 //! What a model is: the state machine of one node. Time, chance and messages reach it through a [`Context`].
 
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use std::fmt::{self, Debug};
 use std::ops::{Deref, Range};
 

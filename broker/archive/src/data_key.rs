@@ -27,7 +27,7 @@ impl DataKey {
     }
 
     pub(crate) fn decode_all(bytes: &[u8]) -> Vec<DataKey> {
-        bytes.chunks_exact(SIZE).flat_map(<[u8; SIZE]>::try_from).map(DataKey).collect()
+        bytes.as_chunks().0.iter().copied().map(DataKey).collect()
     }
 
     pub(crate) fn id(&self) -> KeyId {

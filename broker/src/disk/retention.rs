@@ -84,7 +84,7 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
         if limit_truncated(&broker, space).await {
             continue; // the disk may have enough room now
         }
-        let hour = jiff::Zoned::now().hour();
+        let hour = jiff::ZonedDateTime::now().hour();
         let Some((free, age)) = cleaning(&broker.live(), Disks { log: space, fullest }, hour, is_doubtful) else {
             continue;
         };

@@ -31,7 +31,7 @@ pub(crate) fn size(frame: &Frame) -> [usize; 2] {
 
 /// Appends a pipeline of one send.
 pub(crate) fn alone(server: &Arc<Server>, request: ClientRequest) -> Reply {
-    reply_to_only(pipeline(server, PerSend::from_buf([request]), false))
+    reply_to_only(pipeline(server, PerSend::from([request]), false))
 }
 
 /// The answers to the first sends of a pipeline, which become ready together, and the replies to those that wait.
@@ -84,7 +84,7 @@ fn after(server: &Arc<Server>, prerequisite: Prerequisite, mut request: ClientRe
     let server = server.clone();
     Reply::Later(Box::pin(async move {
         let reply = match prerequisite.await {
-            Ok(()) => reply_to_only(pipeline(&server, PerSend::from_buf([request]), true)),
+            Ok(()) => reply_to_only(pipeline(&server, PerSend::from([request]), true)),
             Err(OperationError::NotMaster(_)) => forward::hold_refused(&server, request),
             Err(error) => return refused(&server.broker, forward::is_repeated_send(&request.frame), error),
         };

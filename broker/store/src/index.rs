@@ -165,7 +165,7 @@ impl Index {
 
 /// RocketMQ's name of an index file, as a number: `yyyyMMddHHmmssSSS`. `now_ms` is in milliseconds since 1970.
 fn file_name(now_ms: i64, zone: &TimeZone) -> u64 {
-    let now = Timestamp::from_millisecond(now_ms).unwrap_or_default().to_zoned(zone.clone());
+    let now = Timestamp::from_millisecond(now_ms).unwrap_or_default().to_zoned_datetime(zone.clone());
     now.strftime("%Y%m%d%H%M%S%3f").to_string().parse().unwrap_or(0)
 }
 

@@ -164,7 +164,7 @@ pub struct Appended {
     /// Queue offset of the first record.
     pub queue_offset: i64,
     /// Queue offset of each record, in order.
-    pub queue_offsets: smallvec::SmallVec<[i64; 1]>,
+    pub queue_offsets: smallvec::SmallVec<i64, 1>,
     /// When the records were stored, in milliseconds since 1970.
     pub store_timestamp: i64,
 }

@@ -259,7 +259,7 @@ impl MonitoredSet {
         }
         let length = (self.election_backoff.length * 2).clamp(BACKOFF_FIRST, BACKOFF_LONGEST);
         self.election_backoff = ElectionBackoff { length, until: until(length), counted_ms: newest_ms };
-        Some(changes).filter(|_| now < until(length))
+        (now < until(length)).then_some(changes)
     }
 }
 

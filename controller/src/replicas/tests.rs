@@ -183,7 +183,7 @@ fn candidate(text: &str, min_in_sync: Option<i32>) -> Result<Candidate, Box<dyn 
     let (zone, text) = text.strip_prefix("far").map_or((Zone::Same, text), |it| (Zone::Other, it));
     let (has_damage, text) = text.strip_prefix("damaged").map_or((false, text), |it| (true, it));
     let (electable, text) = text.strip_prefix("maybe").map_or((true, text), |it| (false, it));
-    let (text, priority) = text.split_once('p').map_or((text, "2147483647"), |it| it);
+    let (text, priority) = text.split_once('p').unwrap_or((text, "2147483647"));
     let (text, promised) = text.split_once('/').map_or((text, None), |it| (it.0, Some(it.1)));
     let (id, log) = text.split_once('@').ok_or("want id@epoch.max_offset")?;
     let (epoch, max_offset) = log.split_once('.').ok_or("want id@epoch.max_offset")?;

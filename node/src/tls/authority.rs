@@ -55,7 +55,7 @@ pub fn certificate_pem(der: &[u8]) -> String {
 /// It begins yesterday, because a client's clock may be behind.
 fn valid_for(days: i64, subject: &str, names: Vec<String>) -> Result<CertificateParams, TlsError> {
     let day = |from_today: i64| {
-        let date = Timestamp::now().to_zoned(TimeZone::UTC).date().saturating_add(from_today.days());
+        let date = Timestamp::now().to_zoned_datetime(TimeZone::UTC).date().saturating_add(from_today.days());
         rcgen::date_time_ymd(date.year().into(), date.month() as u8, date.day() as u8)
     };
     let mut params = CertificateParams::new(names)?;

@@ -37,8 +37,8 @@ impl TimerCheckpoint {
             counter,
         ];
         let mut out = [0; TimerCheckpoint::SIZE];
-        for (bytes, field) in out.chunks_exact_mut(8).zip(fields) {
-            bytes.copy_from_slice(&field.to_be_bytes());
+        for (bytes, field) in out.as_chunks_mut().0.iter_mut().zip(fields) {
+            *bytes = field.to_be_bytes();
         }
         out
     }

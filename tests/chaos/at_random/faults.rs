@@ -5,7 +5,7 @@ use super::servers::Servers;
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node, cut_power_together};
 use baton_tests::interposed::Disk;
 use baton_tests::{TIMEOUT, holds_within, loudly, queries, wait_for};
-use rand_xoshiro::rand_core::RngCore;
+use rand_xoshiro::rand_core::Rng;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::time::Duration;

@@ -234,7 +234,7 @@ fn names_another(request: &TransactionEnd, half: &Record<'_>) -> bool {
     let Some(key) = properties::get(half.properties, properties::UNIQ_KEY) else { return false };
     // An offset id names only the place.
     let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|it| it.1 == request.position);
-    let ids = [Some(request.msg_id.as_str()).filter(|_| !is_offset_id), request.transaction_id.as_deref()];
+    let ids = [(!is_offset_id).then_some(request.msg_id.as_str()), request.transaction_id.as_deref()];
     let ids: Vec<&str> = ids.into_iter().flatten().filter(|it| !it.is_empty()).collect();
     let own = [Some(key), properties::get(half.properties, properties::TRANSACTION_ID)];
     !ids.is_empty() && !ids.iter().any(|id| own.contains(&Some(id)))

@@ -31,7 +31,7 @@ pub use request::{SendOrigin, SendRequest, TopicTemplate};
 pub use stored::{Accepted, Stored};
 
 /// One value for each send of a pipeline. A single send allocates nothing for it.
-pub type PerSend<T> = SmallVec<[T; 1]>;
+pub type PerSend<T> = SmallVec<T, 1>;
 
 /// What has become of the sends of a pipeline.
 #[derive(Default)]

@@ -78,8 +78,8 @@ impl Header {
     pub fn encode(&self) -> [u8; HEADER_SIZE] {
         let mut out = [0; HEADER_SIZE];
         let longs = [self.begin_timestamp, self.end_timestamp, self.begin_offset, self.end_offset];
-        for (field, value) in out.chunks_exact_mut(8).zip(longs) {
-            field.copy_from_slice(&value.to_be_bytes());
+        for (field, value) in out.as_chunks_mut().0.iter_mut().zip(longs) {
+            *field = value.to_be_bytes();
         }
         out[32..36].copy_from_slice(&self.used_slots.to_be_bytes());
         out[36..].copy_from_slice(&self.next.to_be_bytes());

@@ -53,7 +53,7 @@ impl AppendGate {
 /// Encoded records whose positions are not known yet.
 struct Encoded {
     bytes: Vec<u8>,
-    records: SmallVec<[EncodedRecord; 1]>,
+    records: SmallVec<EncodedRecord, 1>,
 }
 
 struct EncodedRecord {
@@ -175,7 +175,7 @@ impl Store {
             self.log.reserve(encoded.bytes.len()).inspect_err(|it| self.note_refused(encoded.bytes.len(), it));
         let (file, begin) = reserved.map_err(|error| put_error(&self.config, &error))?;
         let store_timestamp = node::clock::wall_ms();
-        let (mut queue_offsets, mut at) = (SmallVec::<[i64; 1]>::with_capacity(encoded.records.len()), 0);
+        let (mut queue_offsets, mut at) = (SmallVec::<i64, 1>::with_capacity(encoded.records.len()), 0);
         let mut offsets = Vec::with_capacity(encoded.records.len());
         let mut records = encoded.records.iter();
         for run in messages.chunk_by(|a, b| a.topic == b.topic && a.queue_id == b.queue_id) {

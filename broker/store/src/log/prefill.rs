@@ -53,7 +53,7 @@ impl Prefill {
         let usual = self.usual_flush.load(Relaxed);
         self.usual_flush.store(usual + (to - from - usual) / AVERAGED, Relaxed);
         let farthest = file.end().min(to + 2 * STEP as Offset);
-        let taken = self.unflushed_end.fetch_update(Relaxed, Relaxed, |end| (end <= farthest).then_some(0));
+        let taken = self.unflushed_end.try_update(Relaxed, Relaxed, |end| (end <= farthest).then_some(0));
         taken.map_or(to, |end| end.max(to))
     }
 

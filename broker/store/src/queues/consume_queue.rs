@@ -269,7 +269,7 @@ impl ConsumeQueue {
         let count = count.clamp(0, file.start + self.per_file - index) as usize;
         let mut buf = vec![0; count * SIZE];
         opened.read_exact_at(&mut buf, ((index - file.start) as usize * SIZE) as u64)?;
-        Ok(buf.chunks_exact(SIZE).filter_map(QueueEntry::decode).collect())
+        Ok(buf.as_chunks::<SIZE>().0.iter().filter_map(|it| QueueEntry::decode(it)).collect())
     }
 
     /// `None` if the file has left the queue since it was found.

@@ -116,13 +116,13 @@ impl Checkpoint {
             self.master_flushed_offset,
             self.confirm_offset,
         ];
-        for (slot, value) in out.chunks_exact_mut(8).zip(java) {
-            slot.copy_from_slice(&value.to_be_bytes());
+        for (slot, value) in out.as_chunks_mut().0.iter_mut().zip(java) {
+            *slot = value.to_be_bytes();
         }
         if let Some(verified) = self.verified {
-            for (slot, value) in out[AT_OURS..].chunks_exact_mut(8).zip([MAGIC, verified.dispatched, verified.entries])
-            {
-                slot.copy_from_slice(&value.to_be_bytes());
+            let ours = [MAGIC, verified.dispatched, verified.entries];
+            for (slot, value) in out[AT_OURS..].as_chunks_mut().0.iter_mut().zip(ours) {
+                *slot = value.to_be_bytes();
             }
             let crc = crc(&out, AT_CHECKSUMMED);
             out[AT_CRC..AT_CHECKSUMMED].copy_from_slice(&crc);

@@ -100,7 +100,7 @@ impl DiskObserver for Few {
     fn before(&self, access: DiskAccess, path: &Path) -> std::io::Result<()> {
         let of_queue = access == DiskAccess::Sync && path.components().any(|it| it.as_os_str() == "consumequeue");
         let is_left = |left: usize| left.checked_sub(1);
-        match of_queue && self.0.fetch_update(Ordering::SeqCst, Ordering::SeqCst, is_left).is_ok() {
+        match of_queue && self.0.try_update(Ordering::SeqCst, Ordering::SeqCst, is_left).is_ok() {
             true => Err(rustix::io::Errno::MFILE.into()),
             false => Ok(()),
         }

@@ -44,13 +44,16 @@ fn switch() {
 }
 
 /// A real wait would also stop the thread that holds the lock.
-fn acquire(lock: impl Fn(), try_lock: impl Fn() -> bool) {
+fn acquire<G>(lock: impl Fn() -> G, try_lock: impl Fn() -> Option<G>) -> G {
     if !is_exploring() {
         return lock();
     }
     switch();
-    while !try_lock() {
-        shuttle::thread::yield_now();
+    loop {
+        match try_lock() {
+            Some(guard) => return guard,
+            None => shuttle::thread::yield_now(),
+        }
     }
 }
 
@@ -60,20 +63,24 @@ pub(crate) struct Switching<T>(T);
 // SAFETY: the wrapped lock does all the locking.
 unsafe impl<R: RawMutex> RawMutex for Switching<R> {
     const INIT: Self = Switching(R::INIT);
-    type GuardMarker = R::GuardMarker;
+    type Guard = R::Guard;
 
-    fn lock(&self) {
-        acquire(|| self.0.lock(), || self.0.try_lock());
+    fn lock(&self) -> R::Guard {
+        acquire(|| self.0.lock(), || self.0.try_lock())
     }
 
-    fn try_lock(&self) -> bool {
+    fn try_lock(&self) -> Option<R::Guard> {
         switch();
         self.0.try_lock()
     }
 
-    unsafe fn unlock(&self) {
+    unsafe fn unlock(&self, guard: R::Guard) {
         // SAFETY: the caller holds the lock.
-        unsafe { self.0.unlock() }
+        unsafe { self.0.unlock(guard) }
+    }
+
+    fn is_locked(&self) -> bool {
+        self.0.is_locked()
     }
 }
 
@@ -82,11 +89,11 @@ unsafe impl<R: RawMutexTimed> RawMutexTimed for Switching<R> {
     type Duration = R::Duration;
     type Instant = R::Instant;
 
-    fn try_lock_for(&self, timeout: R::Duration) -> bool {
+    fn try_lock_for(&self, timeout: R::Duration) -> Option<R::Guard> {
         self.0.try_lock_for(timeout)
     }
 
-    fn try_lock_until(&self, deadline: R::Instant) -> bool {
+    fn try_lock_until(&self, deadline: R::Instant) -> Option<R::Guard> {
         self.0.try_lock_until(deadline)
     }
 }
@@ -94,32 +101,41 @@ unsafe impl<R: RawMutexTimed> RawMutexTimed for Switching<R> {
 // SAFETY: as above.
 unsafe impl<R: RawRwLock> RawRwLock for Switching<R> {
     const INIT: Self = Switching(R::INIT);
-    type GuardMarker = R::GuardMarker;
+    type SharedGuard = R::SharedGuard;
+    type ExclusiveGuard = R::ExclusiveGuard;
 
-    fn lock_shared(&self) {
-        acquire(|| self.0.lock_shared(), || self.0.try_lock_shared());
+    fn lock_shared(&self) -> R::SharedGuard {
+        acquire(|| self.0.lock_shared(), || self.0.try_lock_shared())
     }
 
-    fn try_lock_shared(&self) -> bool {
+    fn try_lock_shared(&self) -> Option<R::SharedGuard> {
         self.0.try_lock_shared()
     }
 
-    unsafe fn unlock_shared(&self) {
+    unsafe fn unlock_shared(&self, guard: R::SharedGuard) {
         // SAFETY: the caller holds the lock.
-        unsafe { self.0.unlock_shared() }
+        unsafe { self.0.unlock_shared(guard) }
     }
 
-    fn lock_exclusive(&self) {
-        acquire(|| self.0.lock_exclusive(), || self.0.try_lock_exclusive());
+    fn lock_exclusive(&self) -> R::ExclusiveGuard {
+        acquire(|| self.0.lock_exclusive(), || self.0.try_lock_exclusive())
     }
 
-    fn try_lock_exclusive(&self) -> bool {
+    fn try_lock_exclusive(&self) -> Option<R::ExclusiveGuard> {
         self.0.try_lock_exclusive()
     }
 
-    unsafe fn unlock_exclusive(&self) {
+    unsafe fn unlock_exclusive(&self, guard: R::ExclusiveGuard) {
         // SAFETY: the caller holds the lock.
-        unsafe { self.0.unlock_exclusive() }
+        unsafe { self.0.unlock_exclusive(guard) }
+    }
+
+    fn is_locked(&self) -> bool {
+        self.0.is_locked()
+    }
+
+    fn is_locked_exclusive(&self) -> bool {
+        self.0.is_locked_exclusive()
     }
 }
 

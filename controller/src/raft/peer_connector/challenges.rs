@@ -56,8 +56,8 @@ impl Challenges {
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digit = |it: u8| (it as char).to_digit(16);
-    let pairs = text.as_bytes().chunks_exact(2);
-    pairs.map(|it| Some((digit(it[0])? << 4 | digit(it[1])?) as u8)).collect()
+    let (pairs, _) = text.as_bytes().as_chunks();
+    pairs.iter().map(|&[high, low]| Some((digit(high)? << 4 | digit(low)?) as u8)).collect()
 }
 
 #[cfg(test)]

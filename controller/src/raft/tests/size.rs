@@ -6,7 +6,7 @@ use crate::replicas::{AlterSyncStateSet, Cause, Elect, ElectMode, UncleanElectio
 use baton_rocksdb::RocksDb;
 use proto::{BrokerId, Epoch};
 use rand_xoshiro::Xoshiro256PlusPlus;
-use rand_xoshiro::rand_core::{RngCore, SeedableRng};
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -1,6 +1,8 @@
 //! Patterns of addresses: `10.0.0.9`, `192.168.*.*`, `192.168.1-9.*`, `10.0.0.{1,2}`, `*`, several separated by
 //! `,` or `;`. IPv6 has the same patterns with `:`.
 
+#![expect(clippy::single_range_in_vec_init, reason = "a part of an address is a list of ranges")]
+
 use std::net::{IpAddr, Ipv6Addr};
 use std::ops::RangeInclusive;
 

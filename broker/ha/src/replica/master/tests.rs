@@ -277,7 +277,7 @@ impl World {
                     prop_assert!(set.contains(&BrokerId(1)) && self.proposed.is_none());
                     // The controllers refuse a proposal against an old version, so only one against the current version
                     // can be in doubt.
-                    self.proposed = Some(set).filter(|_| set_epoch == self.version);
+                    self.proposed = (set_epoch == self.version).then_some(set);
                     if self.proposed.is_none() {
                         self.proposed = Some(BTreeSet::new());
                     }

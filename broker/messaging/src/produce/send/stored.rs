@@ -118,7 +118,7 @@ fn store_together(
     let known = found.as_ref().map_or(0, |(_, count)| *count);
     let new = &mut messages[known..];
     if let Some((stored, _)) = found.take_if(|_| new.is_empty()) {
-        return Ok(Outcomes::from_buf([Ok(stored)]));
+        return Ok(Outcomes::from([Ok(stored)]));
     }
     if let Some((beginning, _)) = &found {
         // A batch keeps its order only within one queue.
