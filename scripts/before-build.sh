@@ -128,7 +128,7 @@ if [ -e "$built" ]; then
 fi
 
 # An interrupted build has used a part of that already.
-if [ -d "$target/$profile/deps" ]; then need_gib 2; else need_gib 4; fi
+if [ -d "$target/$profile/build" ]; then need_gib 2; else need_gib 4; fi
 if ! why=$(cargo fetch --locked --quiet --target "$host" 2>&1); then
     case $why in
     *"parse manifest"* | *"load manifest"* | *Cargo.toml:*) fail "A Cargo.toml is broken: 'cargo fetch' shows where." ;;

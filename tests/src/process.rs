@@ -15,8 +15,8 @@ use std::time::Duration;
 /// Returns the path of a program under test. It is in `target/<profile>/`, above the folder of the running test.
 pub fn binary(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("the running test has a path");
-    let folder = test.parent().and_then(Path::parent).expect("target/<profile>/deps/<test>");
-    let path = folder.join(name);
+    let build = test.ancestors().find(|it| it.ends_with("build")).expect("the test is in target/<profile>/build");
+    let path = build.with_file_name(name);
     assert!(path.exists(), "{} is missing: build what is tested first (make programs)", path.display());
     path
 }
