@@ -7,9 +7,6 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class Failure(Exception):
@@ -29,7 +26,7 @@ def output(*command: object, timeout: float = 900) -> str:
     return run.stdout
 
 
-def wait_until(what: str, condition: Callable[[], T], pause: float = 0.1) -> T:
+def wait_until[T](what: str, condition: Callable[[], T], pause: float = 0.1) -> T:
     deadline, why = time.monotonic() + 120, ""
     while time.monotonic() < deadline:
         try:

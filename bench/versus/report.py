@@ -27,7 +27,7 @@ def table(rows: Iterable[list[str]]) -> str:
     head, *body = rows
     widths = [max(map(len, column)) for column in zip(head, *body, strict=True)]
     lines = [head, ["-" * it for it in widths], *body]
-    return "".join(f"| {' | '.join(map(str.ljust, it, widths))} |\n" for it in lines)
+    return "".join(f"| {' | '.join(map(str.ljust, it, widths, strict=True))} |\n" for it in lines)
 
 
 def remarks(results: Results, row: Row, other: Case) -> Iterator[str]:

@@ -14,9 +14,8 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 CHECKOUT = Path(__file__).resolve().parents[2]
 TIMEOUT = 180
 # A kubelet checks no certificate either.
@@ -76,7 +75,7 @@ def read(path: Path) -> str:
     return ""
 
 
-def wait(what: str, condition: Callable[..., T | None], *arguments: object) -> T:
+def wait[T](what: str, condition: Callable[..., T | None], *arguments: object) -> T:
     deadline = time.monotonic() + TIMEOUT
     while not (found := condition(*arguments)):
         assert time.monotonic() < deadline, f"waited in vain for {what}"
