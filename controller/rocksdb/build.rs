@@ -81,6 +81,20 @@ fn main() -> anyhow::Result<()> {
     }
     println!("cargo:rerun-if-changed={}", folder.join(LIBRARY).display());
     println!("cargo:rustc-link-search=native={}", folder.display());
+    prefer_static_libstdcxx(&compiler)
+}
+
+/// With the shared library, the programs would not start on a system whose own compiler is older than this one.
+/// `librocksdb-sys` asks for `-lstdc++`, so the linker gets a folder that has only the static library.
+fn prefer_static_libstdcxx(compiler: &cc::Build) -> anyhow::Result<()> {
+    let printed = compiler.try_get_compiler()?.to_command().arg("-print-file-name=libstdc++.a").output()?.stdout;
+    let library = PathBuf::from(String::from_utf8(printed)?.trim());
+    // A compiler that lacks the file prints its bare name.
+    if library.is_absolute() {
+        let out = PathBuf::from(env::var("OUT_DIR")?);
+        fs::copy(&library, out.join("libstdc++.a")).with_context(|| format!("{}: cannot copy", library.display()))?;
+        println!("cargo:rustc-link-search=native={}", out.display());
+    }
     Ok(())
 }
 

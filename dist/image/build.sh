@@ -26,8 +26,11 @@ for applet in $(busybox --list | grep -vx 'busybox\|bash'); do ln -s busybox "$r
 ln -s ../bin "$root/usr/bin"
 # RocketMQ's guide enters its container with `docker exec -it NAME bash`.
 printf '#!/bin/sh\nexec sh "$@"\n' | install /dev/stdin "$root/bin/bash"
-ldd "$program" "$root/bin/busybox" 2>/dev/null | sed -n 's|.*[[:space:]]\(/[^ ]*\) (0x.*|\1|p' |
-    xargs -I{} install -D {} "$root{}"
+ldd "$program" "$root/bin/busybox" >"$work/needed" 2>/dev/null || true
+sed -n 's|^[[:space:]]*\(/[^ ]*\) (0x.*|\1|p' "$work/needed" | xargs -I{} install -D {} "$root{}"
+# The image has no ld.so.cache, so its loader would not find a library in a compiler's own folder.
+libraries=$(sed -n 's|.*=> \(.*\)/libc\.so.*|\1|p;T;q' "$work/needed")
+sed -n 's|.*=> \(/[^ ]*\) (0x.*|\1|p' "$work/needed" | xargs -I{} install -D -t "$root$libraries" {}
 # For buckets with https. The bundle in this machine's /etc may have its owner's private authorities too.
 mkdir -p "$root/etc/ssl/certs"
 awk 1 "$authorities"/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
