@@ -35,7 +35,8 @@ gzip -9n "$doc/changelog" "$share"/man/man1/*
 for script in postinst prerm postrm; do install "dist/deb/$script.sh" "$root/DEBIAN/$script"; done
 cd "$work"
 touch debian/control
-libraries=$(dpkg-shlibdeps -O debian/baton/usr/bin/baton)
+# A compiler that is not Debian's may have a libgcc_s of its own, which belongs to no package.
+libraries=$(dpkg-shlibdeps -l"/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)" -O debian/baton/usr/bin/baton)
 cd "$root"
 find etc -type f -printf '/%p\n' | sort >DEBIAN/conffiles
 find lib usr -type f | sort | xargs md5sum >DEBIAN/md5sums
