@@ -37,7 +37,7 @@ spec:
     # A gRPC SDK takes 127.0.0.1:8081 for its endpoint.
     - name: application
       image: baton:0.1.0
-      args: [mqadmin, sendMessage, -t, orders, -p, hello]
+      args: [mqadmin, --sign-for-brokers, sendMessage, -t, orders, -p, hello]
       env: [{name: NAMESRV_ADDR, value: "127.0.0.1:8080"}]
       volumeMounts: [{name: login, mountPath: /etc/baton, readOnly: true}]
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

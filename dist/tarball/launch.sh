@@ -18,7 +18,7 @@ case $name:${1-} in baton:dev | mqbroker:* | mqcontroller:* | mqnamesrv:* | mqpr
     ;;
 esac
 
-case $name in baton | mqadmin | mqbench) exec "$home/lib/$name" "$@" ;; esac
+case $name:${1-} in baton:* | mqadmin:* | mqbench:* | mqbroker:restore) exec "$home/lib/$name" "$@" ;; esac
 
 logs=${HOME:-$home}/logs/rocketmqlogs
 log=$logs/${name#mq}.log

@@ -186,9 +186,11 @@ class Cluster(IsolatedTest):
             command = "topicList" if "proxy" in name else "clusterList"
             self.assertIn("broker-b", pod.container.exec("mqadmin", command), name)
         self.assertEqual(os.listdir(self.kubelet.pods["baton-proxy-0"].folder / "users"), ["proxyPassword"])
+        env, volumes = {"BATON_PROFILE": str(profile)}, {str(profile.parent): profile.parent}
+        application = Container(self.engine, "application", "sleep", "1d", env=env, volumes=volumes)
         for broker_set in ("broker-a", "broker-b"):
             through_proxy = (*SEND, broker_set, "-n", f"{self.container('proxy-0').host}:8080")
-            self.assertIn("SEND_OK", self.container("nameserver-0").exec(*through_proxy))
+            self.assertIn("SEND_OK", application.exec(*through_proxy))
         self.container("proxy-0").exec(*through_proxy, status=1)
         ports = {str(it["port"]) for it in self.api.call("GET", f"{CORE}/services/baton-proxy")["spec"]["ports"]}
         login = f"proxy:{self.api.secret('baton-users')['proxyPassword']}"

@@ -1,4 +1,5 @@
-{{- $file := pick .Values.declaration "topics" "groups" "users" }}
+{{- /* With --reuse-values, a release that had no declaration gets no default for it. */}}
+{{- $file := pick (.Values.declaration | default dict) "topics" "groups" "users" }}
 {{- if or $file.topics $file.groups $file.users }}
 {{- $secrets := include "baton.secrets" . | fromJson }}
 {{- /* A Job cannot be changed, so each revision has its own. */}}
