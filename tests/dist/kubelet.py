@@ -11,7 +11,7 @@ from typing import Any
 
 from containers import Container, Engine
 from control_plane import CORE, ControlPlane
-from harness import CHECKOUT, get
+from harness import CHECKOUT, get, run
 
 # A pod's name leads to its old address for so many seconds, as from a cache.
 DNS_DELAY = 2
@@ -137,6 +137,8 @@ class Pod:
         volumes = {"/etc/hosts": hosts} | {it["mountPath"]: folders[it["name"]] for it in self.spec["volumeMounts"]}
         if self.spec["image"] == LAST_IMAGE:
             volumes[f"{engine.env['ROCKETMQ_HOME']}/lib/baton"] = LAST_PROGRAM
+            # It needs libraries that today's image lacks.
+            volumes |= {f"/lib/{Path(it).name}": Path(it) for it in re.findall(r"=> (/\S+)", run("ldd", LAST_PROGRAM))}
         self.container = Container(
             engine,
             name,
