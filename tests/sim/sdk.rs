@@ -148,6 +148,11 @@ impl Applications {
         for broker in brokers {
             broker.leads().into_iter().for_each(|epoch| self.order.master_has(ctx.now, broker.set, epoch));
         }
+        let has_whole_layout = |broker: &&Broker| sets_of_layout(broker) == Some(ctx.profile.sets);
+        let informed = brokers.iter().filter(|broker| broker.leads().is_some()).filter(has_whole_layout);
+        if informed.map(|master| master.set).collect::<BTreeSet<_>>().len() == ctx.profile.sets {
+            self.order.topic_is_everywhere();
+        }
         if is_new_second && ctx.now < ctx.profile.faults_until {
             self.strike(ctx);
             self.change_queues(ctx, brokers);
@@ -243,4 +248,10 @@ impl Applications {
             }
         }
     }
+}
+
+/// Over how many sets a broker would spread the message groups.
+fn sets_of_layout(broker: &Broker) -> Option<usize> {
+    let settings = broker.process.as_ref()?.service.embedded.catalog().settings();
+    Some(settings.declaration.topic(Topic::Fifo.name())?.layouts.last()?.queues.len())
 }

@@ -87,6 +87,9 @@ pub struct Order {
     /// The newest epoch that a master of each set has had.
     epochs: BTreeMap<SetId, Epoch>,
     have_queues_changed: bool,
+    /// The first message that was sent when each master knew that the topic is in all sets. The operator creates it in
+    /// one set after the other, so earlier messages may have another queue.
+    first_settled: Option<u32>,
     pub tally: Tally,
 }
 
@@ -118,6 +121,10 @@ impl Order {
         }
     }
 
+    pub fn topic_is_everywhere(&mut self) {
+        self.first_settled.get_or_insert(FIRST_NUMBER + self.groups.len() as u32);
+    }
+
     pub fn queues_change(&mut self) {
         self.have_queues_changed = true;
     }
@@ -137,7 +144,8 @@ impl Order {
         self.verify_that_nobody_else_holds(ctx, consumer, queue, &groups);
         for number in messages {
             let group = self.groups[(number - FIRST_NUMBER) as usize];
-            let before = self.queues.insert(group, queue).unwrap_or(queue);
+            let is_settled = self.first_settled.is_some_and(|first| number >= first);
+            let before = if is_settled { self.queues.insert(group, queue).unwrap_or(queue) } else { queue };
             self.tally.moved += usize::from(before != queue);
             if before != queue && !self.have_queues_changed {
                 ctx.fail("fifo", format!("group {group} is in {before:?} and in {queue:?}"));

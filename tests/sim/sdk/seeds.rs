@@ -101,6 +101,14 @@ fn a_send_that_a_proxy_repeats_without_its_mark_is_found_twice() {
     assert!(violation(None).is_none());
 }
 
+/// The first messages are sent while one master knows only of its own set's queues.
+#[test]
+fn a_message_group_keeps_its_order_while_its_topic_is_created_set_by_set() {
+    let schedule = "fifo; network 15; calm at 5000 ms; no acts";
+    let violation = play(&schedule.parse().expect("a schedule"), None, TraceMode::Nothing).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}
+
 /// The paused replica has popped for a Go consumer, which gives up and comes back on a new connection.
 #[test]
 fn a_replica_that_has_stood_still_does_not_renew_what_its_client_has_given_up() {
