@@ -65,6 +65,9 @@ pub struct InFlight {
     /// The next delivery does not count as an attempt.
     #[serde(rename = "s", skip_serializing_if = "std::ops::Not::not")]
     pub is_suspended: bool,
+    /// Its consumer has chosen `visible_at`. That ends its renewals, also by a replica that has not seen the choice.
+    #[serde(rename = "c", skip_serializing_if = "std::ops::Not::not")]
+    pub is_timed_by_consumer: bool,
 }
 
 fn is_zero<T: Default + PartialEq>(number: &T) -> bool {

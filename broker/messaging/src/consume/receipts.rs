@@ -99,11 +99,12 @@ impl Mastership {
     ) -> Outcome<ReceiptHandle> {
         self.when_loaded(broker, move |broker, pops| {
             // As in RocketMQ, a change that comes too late is no error.
-            Ok(change(broker, pops, &message, time)?.1)
+            Ok(change(broker, pops, &message, time, Changer::Consumer)?.1)
         })
     }
 
-    /// Changes the invisible time on a consumer's behalf. Fails if the message is not in flight.
+    /// Changes the invisible time on a consumer's behalf. Fails if the message is not in flight, or if the consumer has
+    /// changed its time.
     pub fn renew(self: Arc<Self>, broker: &Arc<Broker>, message: PoppedMessage, time: TimeChange) -> Outcome<()> {
         self.when_loaded(broker, move |broker, pops| {
             let pop_time = handle(broker, &message.handle)?.pop_time;
@@ -113,7 +114,7 @@ impl Mastership {
             if needs_issuer && (pops.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
                 return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
             }
-            match change(broker, pops, &message, time)? {
+            match change(broker, pops, &message, time, Changer::Renewal)? {
                 (ReceiptOutcome::Done, _) => Ok(()),
                 _ => Err(OperationError::MessageMissing("the message is not in flight under this handle".into())),
             }
@@ -128,7 +129,7 @@ impl Mastership {
             let pops = self.loaded().await?;
             let queue = popped_from(&broker, &message)?;
             let hold = TimeChange { invisible_ms: DEAD_LETTER_MS, ..TimeChange::default() };
-            if change(&broker, &pops, &message, hold)?.0 != ReceiptOutcome::Done {
+            if change(&broker, &pops, &message, hold, Changer::Consumer)?.0 != ReceiptOutcome::Done {
                 return Eventual::confirmed(&pops.tables, ()).wait().await;
             }
             let entries = broker.store.entries(&queue.topic, queue.queue_id, message.offset, 1)?;
@@ -260,11 +261,18 @@ fn acknowledge(
     outcomes
 }
 
+#[derive(PartialEq)]
+enum Changer {
+    Consumer,
+    Renewal,
+}
+
 fn change(
     broker: &Broker,
     pops: &Pops,
     message: &PoppedMessage,
     time: TimeChange,
+    changer: Changer,
 ) -> Result<(ReceiptOutcome, ReceiptHandle), OperationError> {
     let handle = handle(broker, &message.handle)?;
     let queue = popped_from(broker, message)?;
@@ -275,7 +283,8 @@ fn change(
     let now = wall_ms();
     let visible_at = now.saturating_add(time.invisible_ms.max(0));
     let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
-    let changed = InFlight { pop_time: now, visible_at, is_suspended: time.is_suspended, ..InFlight::default() };
+    let (is_suspended, is_timed_by_consumer) = (time.is_suspended, changer == Changer::Consumer);
+    let changed = InFlight { pop_time: now, visible_at, is_suspended, is_timed_by_consumer, ..InFlight::default() };
     let receipt = receipt(&broker.store, pops, &queue, message.offset, &handle);
     let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;

@@ -139,6 +139,21 @@ async fn send_all(broker: &Fixture, bodies: &[&str]) {
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
 }
 
+/// Behind a load balancer the consumer's change may pass another replica than the one that renews.
+#[tokio::test]
+async fn no_renewal_replaces_the_time_that_a_consumer_has_chosen() {
+    let broker = Fixture::start().await;
+    send_all(&broker, &["a"]).await;
+    let popped = pop(&broker, &request(LONG, Duration::ZERO)).await;
+    let renewal = change_request(&popped[0], LONG);
+    assert_eq!(broker.ask(request::BATON_RENEW_MESSAGE, &renewal).await.code, response::SUCCESS);
+    change(&broker, &popped[0], LONG).await;
+    assert_eq!(broker.ask(request::BATON_RENEW_MESSAGE, &renewal).await.code, response::NO_MESSAGE);
+    let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
+    assert_eq!(broker.ask(request::BATON_RENEW_MESSAGE, &renewal).await.code, response::NO_MESSAGE);
+    broker.stop().await;
+}
+
 #[tokio::test]
 async fn a_successor_does_not_renew_what_may_have_been_acknowledged_at_the_old_master() {
     let broker = Fixture::start().await;

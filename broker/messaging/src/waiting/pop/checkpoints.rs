@@ -123,6 +123,7 @@ impl PopRecords {
                 set_back: 0,
                 attempts: 0,
                 is_suspended: point.suspend,
+                is_timed_by_consumer: false,
             };
             let offsets = point.open_offsets().into_iter().filter(|it| !acked.is_some_and(|acked| acked.contains(it)));
             match again_from.get_mut(&id.queue) {

@@ -60,9 +60,11 @@ impl PopQueue {
     }
 
     /// Makes a message visible at another time. It keeps its receipt handle: `changed.pop_time` only says when
-    /// `visible_at` was computed.
+    /// `visible_at` was computed. A renewal does not replace a time that the consumer has chosen.
     pub(crate) fn change(&mut self, receipt: Receipt, changed: InFlight) -> ReceiptOutcome {
+        let was_chosen = self.in_flight.get(receipt.offset).is_some_and(|run| run.message.is_timed_by_consumer);
         let outcome = match self.check_receipt(receipt) {
+            ReceiptOutcome::Done if was_chosen && !changed.is_timed_by_consumer => ReceiptOutcome::Late,
             ReceiptOutcome::Unknown if receipt.issuer == Issuer::EarlierMaster => ReceiptOutcome::Done,
             outcome => outcome,
         };
