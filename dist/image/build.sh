@@ -26,7 +26,9 @@ for applet in $(busybox --list | grep -vx 'busybox\|bash'); do ln -s busybox "$r
 ln -s ../bin "$root/usr/bin"
 # RocketMQ's guide enters its container with `docker exec -it NAME bash`.
 printf '#!/bin/sh\nexec sh "$@"\n' | install /dev/stdin "$root/bin/bash"
-ldd "$program" "$root/bin/busybox" >"$work/needed" 2>/dev/null || true
+ldd "$program" >"$work/needed"
+# ldd fails for a static busybox, which needs no library.
+ldd "$root/bin/busybox" >>"$work/needed" 2>/dev/null || true
 sed -n 's|^[[:space:]]*\(/[^ ]*\) (0x.*|\1|p' "$work/needed" | xargs -I{} install -D {} "$root{}"
 # The image has no ld.so.cache, so its loader would not find a library in a compiler's own folder.
 libraries=$(sed -n 's|.*=> \(.*\)/libc\.so.*|\1|p;T;q' "$work/needed")
