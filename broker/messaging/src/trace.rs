@@ -114,8 +114,6 @@ fn of_send(search: &Search<'_>, topic: &str, newest: &Stored) -> Result<MessageT
     };
     let readers = queued.map(|it| group::readers(broker, &it)).unwrap_or_default();
     trace.groups_left_out = readers.len().saturating_sub(MOST_GROUPS);
-    for (name, message) in readers.into_iter().take(MOST_GROUPS) {
-        trace.groups.push(group::trace(search, &name, topic, message)?);
-    }
+    trace.groups = group::traces(search, topic, readers.into_iter().take(MOST_GROUPS))?;
     Ok(trace)
 }

@@ -40,17 +40,31 @@ pub(super) fn readers(broker: &Broker, message: &Stored) -> BTreeMap<String, Sto
     all
 }
 
-pub(super) fn trace(
+/// First the places, then the copies: a group passes a failed message only after its copy is made. The groups share
+/// the wait for the index in between.
+pub(super) fn traces(
+    search: &Search<'_>,
+    topic: &str,
+    readers: impl Iterator<Item = (String, Stored)>,
+) -> Result<Vec<GroupTrace>, OperationError> {
+    let with_place = |(group, message): (String, Stored)| Ok((place_of(search, &group, &message)?, group, message));
+    let placed: Vec<_> = readers.map(with_place).collect::<Result<_, OperationError>>()?;
+    placed.into_iter().map(|(place, group, message)| trace(search, &group, topic, message, place)).collect()
+}
+
+fn trace(
     search: &Search<'_>,
     group: &str,
     topic: &str,
     message: Stored,
+    mut place: Place,
 ) -> Result<GroupTrace, OperationError> {
     let broker = search.broker;
-    let (mut records, mut place) = (vec![message.clone()], None);
-    // First the place, then the copies: a group passes a failed message only after its copy is made.
-    for _ in 0..MOST_ROUNDS {
-        place = Some(place_of(search, group, records.last().unwrap_or(&message))?);
+    let mut records = vec![message.clone()];
+    for round in 0..MOST_ROUNDS {
+        if round > 0 {
+            place = place_of(search, group, records.last().unwrap_or(&message))?;
+        }
         let found = with_copies(search, group, topic, &message)?;
         if std::mem::replace(&mut records, found).len() == records.len() {
             break;
@@ -73,7 +87,7 @@ pub(super) fn trace(
     if let [original, _, ..] = &mut copies[..]
         && let Some(again) = original.read_again_after(copied_ms)
     {
-        place = Some(place_of(search, group, &message)?);
+        place = place_of(search, group, &message)?;
         copies.push(again);
     }
     let clients = broker.clients.lock();
@@ -84,7 +98,7 @@ pub(super) fn trace(
     drop(clients);
     let facts = Facts {
         copies,
-        place: place.unwrap_or_default(),
+        place,
         client_ids: members.into_iter().map(|(_, it)| (it.address.to_string(), it.id.to_string())).collect(),
         is_wanted: subscription.and_then(|it| wants(&it, &message)),
         can_find_copies,
@@ -164,6 +178,7 @@ fn sent_again(search: &Search<'_>, retries: &[&String], letter: &Stored) -> Resu
 
 fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, OperationError> {
     let (broker, Stored { topic, queue_id, offset, .. }) = (search.broker, record);
+    search.note_table_read();
     if let Some(mastership) = broker.mastership() {
         mastership.record_pops();
     }

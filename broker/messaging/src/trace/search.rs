@@ -29,6 +29,8 @@ pub(super) struct Search<'a> {
     pub broker: &'a Broker,
     records: Cell<usize>,
     is_cut: Cell<bool>,
+    /// Whether the index has all that was confirmed when the trace has begun, or has last read a table.
+    is_indexed: Cell<bool>,
 }
 
 impl<'a> Search<'a> {
@@ -38,7 +40,7 @@ impl<'a> Search<'a> {
             return Err(OperationError::Failed(why.into()));
         }
         broker.check_tables()?;
-        Ok(Search { broker, records: Cell::new(0), is_cut: Cell::new(false) })
+        Ok(Search { broker, records: Cell::new(0), is_cut: Cell::new(false), is_indexed: Cell::new(false) })
     }
 
     /// Whether a search has left older records out.
@@ -46,9 +48,17 @@ impl<'a> Search<'a> {
         self.is_cut.get()
     }
 
-    /// In the order of the log, with all that is confirmed by now.
+    /// A table may have moved on because of a new record, so the next search has to find that record.
+    pub(super) fn note_table_read(&self) {
+        self.is_indexed.set(false);
+    }
+
+    /// In the order of the log.
     pub(super) fn by_key(&self, topic: &str, key: &str) -> Result<Vec<Stored>, OperationError> {
-        let found = self.broker.store.query(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
+        if !self.is_indexed.replace(true) {
+            self.broker.store.wait_indexed();
+        }
+        let found = self.broker.store.query_indexed(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
         if found.unindexed_bytes > INDEX_LAG {
             let lacks = found.unindexed_bytes >> 20;
             return Err(OperationError::Busy(format!("the index is being built, and lacks {lacks} MiB: ask again")));
@@ -137,6 +147,7 @@ impl<'a> Search<'a> {
 
     /// Whether the transaction of a half message has ended.
     pub(super) fn transaction(&self, half: &Stored) -> Result<Transaction, OperationError> {
+        self.note_table_read();
         let mastership = self.broker.own_mastership().filter(|it| it.transactions.is_complete());
         if mastership.as_ref().is_some_and(|it| it.transactions.is_open(half.offset)) {
             return Ok(Transaction::Open);

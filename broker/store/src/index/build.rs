@@ -102,7 +102,8 @@ impl Store {
 
     /// Wakes the index thread, and waits briefly until it has added all confirmed messages. It does not wait for an
     /// index that is being rebuilt or cannot be written.
-    pub(super) fn wait_indexed(&self, index: &Index) {
+    pub fn wait_indexed(&self) {
+        let Some(index) = &self.index else { return };
         let (end, deadline) = (self.confirmed_records_end(), Instant::now() + QUERY_WAIT);
         while self.wakes.index.has_thread() && Instant::now() < deadline {
             let position = index.builder.try_lock_until(deadline).and_then(|it| it.position);

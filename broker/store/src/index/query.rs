@@ -54,8 +54,21 @@ impl Store {
         max_bytes: usize,
         times: RangeInclusive<i64>,
     ) -> Result<FoundByKey, StoreError> {
+        self.wait_indexed();
+        self.query_indexed(topic, key, max_messages, max_bytes, times)
+    }
+
+    /// Like [`Store::query`], without the wait. Under load each wait costs a round of the index thread, so several
+    /// queries share one [`Store::wait_indexed`].
+    pub fn query_indexed(
+        &self,
+        topic: &str,
+        key: &str,
+        max_messages: usize,
+        max_bytes: usize,
+        times: RangeInclusive<i64>,
+    ) -> Result<FoundByKey, StoreError> {
         let Some(index) = &self.index else { return Ok(FoundByKey::default()) };
-        self.wait_indexed(index);
         let files = index.files.load();
         let last = files.last().map(|it| it.header());
         let (begin, end) = (times.start().saturating_sub(CLOCK_SKEW), times.end().saturating_add(CLOCK_SKEW));
