@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use proto::body::{BrokerData, MessageTrace, Traces};
 use proto::code::response::REQUEST_CODE_NOT_SUPPORTED;
 use proto::header::TraceRequest;
+use proto::properties::has_keys;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -25,7 +26,10 @@ pub(crate) async fn find(admin: &Admin, sets: &[BrokerData], request: &TraceRequ
     // All sets but one lack the message. None may search its packs while another has it in the log.
     let in_logs = ask(admin, sets, &TraceRequest { without_packs: Some(true), ..request.clone() }).await?;
     if !in_logs.messages.is_empty() {
-        return Ok(in_logs);
+        // A set with packs may have older messages with this key, but none with this id.
+        let name = request.key.as_deref().unwrap_or_default();
+        let is_key = in_logs.messages.iter().any(|it| has_keys(it.keys.as_deref(), name));
+        return Ok(Found { is_cut: in_logs.is_cut && is_key, ..in_logs });
     }
     let told = Vec::from_iter(sets.iter().filter(|it| !in_logs.left_out.contains_key(&it.broker_name)).cloned());
     let mut found = ask(admin, &told, request).await?;

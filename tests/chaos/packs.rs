@@ -4,10 +4,13 @@
 use super::archive::site::{in_folder, now_ms, restored, spec, wait_archived};
 use super::left_behind::expiring_at_once;
 use baton_tests::cluster::CLUSTER_NAME;
+use baton_tests::process::binary;
 use baton_tests::s3::S3Server;
 use baton_tests::wire::Connection;
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, holds_within, logs, queries, wait_for, wait_until};
+use proto::body::MessageTrace;
 use std::ops::Range;
+use std::process::Command;
 
 /// They fill some ten files of the log.
 const COUNT: i64 = 200;
@@ -47,12 +50,17 @@ fn with_unread_topic(spec: ClusterSpec) -> Cluster {
 fn with_backlog(spec: ClusterSpec) -> Cluster {
     let cluster = with_unread_topic(spec);
     send(&cluster, "orders", 0..COUNT);
+    push_out_of_the_log(&cluster);
+    cluster
+}
+
+/// Sends to `clicks`, and waits until all earlier messages have left each replica's log.
+fn push_out_of_the_log(cluster: &Cluster) {
     let end = cluster.wait_equal_logs()[0].max_offset;
-    send(&cluster, "clicks", 0..50);
+    send(cluster, "clicks", 0..50);
     wait_until("no replica's log has them", TIMEOUT, || {
         cluster.brokers.iter().all(|it| logs::files(&it.commit_log()).first().is_some_and(|first| first.0 >= end))
     });
-    cluster
 }
 
 /// One pull, which must not move the group. Returns the next offset.
@@ -119,6 +127,40 @@ fn a_consumer_waits_while_the_bucket_hangs_and_masters_die() {
     let next = read(&cluster, "orders", next..COUNT / 2);
     kill_master(&mut cluster);
     read(&cluster, "orders", next..COUNT + 50);
+}
+
+#[test]
+fn a_trace_searches_the_packs_of_all_sets_or_says_that_it_has_not() {
+    let cluster = with_unread_topic(expiring_at_once());
+    let mut other = cluster.prepare_replica("other", "broker-b", &[]);
+    other.start();
+    wait_until("the second set has the topic", TIMEOUT, || {
+        queries::create_topic(&other.address, "orders", 1).is_ok_and(|it| it.code == queries::OK)
+            && queries::route(cluster.nameserver(), "orders", "broker-b").is_some()
+    });
+    let order = |broker: &str, id: &str| {
+        let properties = format!("UNIQ_KEY\u{1}{id}\u{2}KEYS\u{1}order-17\u{2}");
+        let request = queries::send_request("orders", 0, "one tea").with_ext("i", properties);
+        assert_eq!(baton_tests::wire::call(broker, request, TIMEOUT).expect("an answer").code, queries::OK);
+    };
+    // The ids that it prints, and whether it warns of older messages.
+    let trace = |name: &str| {
+        let arguments = ["trace", "--json", "-n", cluster.nameserver(), "-t", "orders", name];
+        let ended = Command::new(binary("baton")).args(arguments).output().expect("baton runs");
+        assert!(ended.status.success(), "{ended:?}");
+        let traces = serde_json::Deserializer::from_slice(&ended.stdout).into_iter::<MessageTrace>();
+        let ids = Vec::from_iter(traces.map(|it| it.expect("a trace").id));
+        (ids.join(" "), String::from_utf8_lossy(&ended.stderr).contains("older messages may have this key too"))
+    };
+    order(master(&cluster), "packed");
+    push_out_of_the_log(&cluster);
+    assert_eq!(trace("order-17"), ("packed".to_owned(), false));
+
+    order(&other.address, "logged");
+    assert_eq!(trace("order-17"), ("logged".to_owned(), true));
+    for id in ["packed", "logged"] {
+        assert_eq!(trace(id), (id.to_owned(), false));
+    }
 }
 
 /// So many of these messages have 20 GB.

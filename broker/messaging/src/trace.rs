@@ -62,7 +62,7 @@ pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, 
             // Packs may be far away, so a message that the log has does not wait for them.
             if let Some(word) = words().next().filter(|_| found.is_empty() && matches!(wanted, Wanted::Named(_))) {
                 found.extend(search.packed_by_key(topic, word, 0)?.into_iter().filter(is_named));
-            } else if !found.is_empty() && found.iter().all(|it| has_keys(it.property(KEYS), name)) {
+            } else if found.iter().all(|it| has_keys(it.property(KEYS), name)) {
                 search.leave_packs_out(topic);
             }
         }

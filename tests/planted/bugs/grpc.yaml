@@ -236,3 +236,11 @@
     - file: proto/src/grpc/incoming.rs
       sound: 'is_stamp(name)'
       faulty: 'is_stamp(name) && name.is_empty()'
+
+- name: FailedMessageIsRenewed
+  what: a replica renews a message whose failure its consumer has reported at another
+  test: remoting::tests::pop::no_renewal_replaces_the_time_that_a_consumer_has_chosen
+  edits:
+    - file: broker/messaging/src/waiting/pop/queue/receipts.rs
+      sound: was_chosen && !changed.is_timed_by_consumer
+      faulty: was_chosen && false

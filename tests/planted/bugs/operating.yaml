@@ -760,3 +760,20 @@
     - file: broker/messaging/src/settings/undeletions.rs
       sound: 'now_ms < it.kept_until'
       faulty: 'now_ms < 0'
+
+- name: DeadLetterIsConsumed
+  what: a trace takes a dead letter for consumed, because its group has passed it
+  test: remoting::tests::traces::a_failed_message_is_followed_to_its_dead_letter_and_beyond
+  edits:
+    - file: broker/messaging/src/trace/fate.rs
+      after: 'pub(super) fn fate('
+      sound: last.is_dead_letter
+      faulty: 'false'
+
+- name: TraceHidesPacksOfOtherSets
+  what: a trace leaves out another set's packed messages, and does not say so
+  test: packs::a_trace_searches_the_packs_of_all_sets_or_says_that_it_has_not
+  edits:
+    - file: broker/messaging/src/trace.rs
+      sound: search.leave_packs_out(topic)
+      faulty: if !found.is_empty() { search.leave_packs_out(topic) }
