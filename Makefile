@@ -156,9 +156,10 @@ chaos: programs
 	BATON_CHAOS_MINUTES=$(or $(MINUTES),10) BATON_CHAOS_SEED=$(SEED) BATON_CHAOS_CONTROL=$(CONTROL) cargo test -p baton-tests --test chaos faults_at_random -- --nocapture
 
 # Each of the million messages creates a queue, for which a disk would take an hour and more.
+large: export BATON_PROGRAMS = $(TARGET)/release
 large: build
-	cargo test --release -p baton-tests --test chaos -- --ignored after_20_gb --test-threads 1
-	TMPDIR=/dev/shm cargo test --release -p baton-tests --test chaos -- --ignored none_of_a_million
+	@$(XTASK) optimized --test chaos -- --ignored after_20_gb --test-threads 1
+	@export TMPDIR=/dev/shm && $(XTASK) optimized --test chaos -- --ignored none_of_a_million
 
 fuzz: tools
 	@$(XTASK) fuzz $(or $(MINUTES),1)

@@ -12,11 +12,12 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-/// Returns the path of a program under test. It is in `target/<profile>/`, above the folder of the running test.
+/// Returns the path of a program under test. It is in the folder `BATON_PROGRAMS`, or else in `target/<profile>/`, above
+/// the folder of the running test.
 pub fn binary(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("the running test has a path");
     let build = test.ancestors().find(|it| it.ends_with("build")).expect("the test is in target/<profile>/build");
-    let path = build.with_file_name(name);
+    let path = std::env::var_os("BATON_PROGRAMS").map_or(build.with_file_name(name), |it| Path::new(&it).join(name));
     assert!(path.exists(), "{} is missing: build what is tested first (make programs)", path.display());
     path
 }
