@@ -7,6 +7,7 @@ use crate::figures::FiguresArgs;
 use crate::footprint::FootprintArgs;
 use crate::packs::PacksArgs;
 use crate::protection::ProtectionArgs;
+use crate::traces::TracesArgs;
 use clap::{Parser, Subcommand};
 
 #[derive(Debug, Parser)]
@@ -27,6 +28,8 @@ pub enum Command {
     Protection(ProtectionArgs),
     /// Measure sends, reads and memory with packs beside a kept log, and a flood beyond a limit
     Packs(PacksArgs),
+    /// Measure `baton trace` among ten million messages, without sends and beside them
+    Traces(TracesArgs),
     /// Measure each feature through remoting, gRPC and mqproxy, beside a plain send; exit status 1 if one fails
     Features(FeaturesArgs),
     /// Measure the start, memory and disk of `baton dev`

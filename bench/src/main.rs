@@ -16,6 +16,7 @@ mod rate;
 mod requests;
 mod sends;
 mod table;
+mod traces;
 
 use args::{Args, Command};
 use clap::Parser;
@@ -28,6 +29,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         Command::ConsumerState(args) => consumer_state::run(args).await,
         Command::Protection(args) => protection::run(args).await,
         Command::Packs(args) => packs::run(args).await,
+        Command::Traces(args) => traces::run(args).await,
         Command::Features(args) => features::run(args).await,
         Command::Footprint(args) => footprint::run(args).await,
         Command::Attack(args) => attack::run(args).await,

@@ -23,7 +23,11 @@ pub struct Sends {
 
 impl Sends {
     pub fn plain(clients: &Clients, topic: &str) -> Arc<Sends> {
-        Arc::new(Sends { clients: clients.clone(), topic: topic.to_owned(), bodies: [vec![b'x'; SIZE].into()].into() })
+        Sends::of_size(clients, topic, SIZE)
+    }
+
+    pub fn of_size(clients: &Clients, topic: &str, size: usize) -> Arc<Sends> {
+        Arc::new(Sends { clients: clients.clone(), topic: topic.to_owned(), bodies: [vec![b'x'; size].into()].into() })
     }
 
     /// With bodies that compress about as well as those of applications.
