@@ -3,6 +3,7 @@
 mod access;
 mod api;
 pub mod browser;
+mod details;
 mod faults;
 mod messages;
 mod picture;

@@ -86,6 +86,11 @@ impl Browser {
         self.call("Page.navigate", json!({ "url": format!("https://{address}/") }));
     }
 
+    pub fn reload(&mut self) {
+        self.evaluate("window.isOld = true; location.reload()");
+        wait_for("the page is loaded anew", TIMEOUT, || self.evaluate("window.isOld").is_null().then_some(()));
+    }
+
     pub fn evaluate(&mut self, script: &str) -> Value {
         self.call("Runtime.evaluate", json!({ "expression": script, "returnByValue": true }))["result"]["value"].take()
     }

@@ -22,8 +22,7 @@ fn a_message_has_a_timeline_under_an_address_of_its_own() {
     browser.sees("a", "Show the newest");
     browser.click(".preview button", "");
     browser.sees("dialog pre.stored", r#"{"a":1,  "b":2}"#);
-    browser.evaluate("window.isOld = true; location.reload()");
-    wait_until("the page is loaded anew", TIMEOUT, || browser.evaluate("window.isOld").is_null());
+    browser.reload();
     browser.click("dialog a", "What has become of it");
     browser.sees("[data-trace]", "no group reads this topic");
 
