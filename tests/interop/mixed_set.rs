@@ -152,8 +152,11 @@ fn switched_both_ways(java: &Java, bytes: i64) {
     println!("{end} bytes, identical on all three");
 }
 
-/// Waits until so many more bytes are acknowledged. A message of the load has about 1 KiB.
+/// Waits until so many more bytes are acknowledged. A message of the load has about 1 KiB. The time limit is for each
+/// MiB, because one for all would demand a rate of the machine.
 #[track_caller]
 fn write(load: &Load, bytes: i64) {
-    load.history.wait_progress(bytes as u64 / 1024 / load.history.producers() as u64, JAVA_TIMEOUT);
+    for _ in 0..bytes >> 20 {
+        load.history.wait_progress(1024 / load.history.producers() as u64, JAVA_TIMEOUT);
+    }
 }
