@@ -77,9 +77,14 @@ impl FaultyWorkspace {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted");
         let mut planted = planted(bugs);
         // Each bug stands in parentheses, whether its place needs them or not.
-        let (manifest, lints) = (Path::new("Cargo.toml"), "[workspace.lints.rust]\n");
-        let allowing = read(&root().join(manifest)).replace(lints, &format!("{lints}unused_parens = \"allow\"\n"));
-        planted.insert(manifest, allowing);
+        for (manifest, lints, key) in [
+            ("Cargo.toml", "[workspace.lints.rust]\n", "unused_parens"),
+            ("proto/Cargo.toml", "[lints]\n", "rust.unused_parens"),
+            ("bin/Cargo.toml", "[lints]\n", "rust.unused_parens"),
+        ] {
+            let allowing = read(&root().join(manifest)).replace(lints, &format!("{lints}{key} = \"allow\"\n"));
+            planted.insert(Path::new(manifest), allowing);
+        }
         let files = output(Command::new("git").args(["ls-files", "-co", "--exclude-standard"]).current_dir(root()));
         for file in files.lines().map(Path::new).filter(|it| root().join(it).exists()) {
             let (from, to) = (root().join(file), folder.join(file));

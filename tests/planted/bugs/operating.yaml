@@ -645,8 +645,8 @@
   test: remoting::tests::new_groups::a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it
   edits:
     - file: broker/messaging/src/consume/new_groups.rs
-      sound: 'outage.into_iter().chain(elsewhere)'
-      faulty: 'elsewhere.into_iter()'
+      sound: 'outage.into_iter()'
+      faulty: 'None.into_iter()'
 
 - name: QuotaQueueNeverEmpties
   what: on a broker that lacks processors, modest clients wait for a quota that they have not used
