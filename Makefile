@@ -99,7 +99,9 @@ image: packed-program
 	@sh dist/image/build.sh "$(PACKED)" "$(DIST)"
 
 dist-test: export BATON_CARGO_TARGET ?= $(TARGET)/cargo-install
-dist-test: dist image
+dist-test: export BATON_RELEASE = $(TARGET)/releases/$(RELEASE)
+# The chart's tests upgrade from the last release.
+dist-test: dist image $(if $(filter chart%,$(or $(ONLY),chart)),released-programs)
 	@sh tests/dist/run.sh "$(DIST)" $(ONLY)
 
 bench: build
