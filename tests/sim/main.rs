@@ -168,13 +168,21 @@ struct MutantSearch {
 impl MutantSearch {
     /// Returns how many seeds it takes to find the bug, and the check that finds it.
     fn find(&self, planted: &Planted) -> Option<(u64, Violation)> {
-        let found = (0..self.most).find_map(|at| {
-            let by = run(self.first + at, Some(planted.mutant), TraceMode::Nothing).violation?;
+        let found = (1..).zip(self.seeds()).find_map(|(tried, seed)| {
+            let by = run(seed, Some(planted.mutant), TraceMode::Nothing).violation?;
             // A seed that breaks a rule without the bug, too, does not count.
-            self.is_clean(self.first + at).then_some((at + 1, by))
+            self.is_clean(seed).then_some((tried, by))
         });
         println!("{}: {}", planted.what, found.as_ref().map_or("not found".to_owned(), |it| format!("{} seeds", it.0)));
         found
+    }
+
+    /// Most bugs need a certain cluster, and short runs try many more of those in the same time. So long ones come later.
+    fn seeds(&self) -> Vec<u64> {
+        let is_long = |seed| Profile::draw(&mut Rng::new(seed)).faults_until > 100_000_000;
+        let mut seeds = Vec::from_iter(self.first..self.first + self.most);
+        seeds.sort_by_cached_key(|&seed| (seed - self.first + 1) * if is_long(seed) { 10 } else { 1 });
+        seeds
     }
 
     fn is_clean(&self, seed: u64) -> bool {

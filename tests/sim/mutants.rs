@@ -153,9 +153,7 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::BelievesLateNotices, "S2", "a late notification of an older epoch is believed"),
     sampled(Mutant::CountsUnflushed, "S11", "with synchronous flush, bytes count before they are on disk"),
     sampled(Mutant::ElectsAnyone, "S7", "a replica outside the set is elected"),
-    planted(Mutant::HidesHostRestart, "S7", "a replica whose host lost its memory does not say so"),
     planted(Mutant::KeepsIdentityOfLostDisk, "S7", "a replica whose disk was exchanged keeps its id"),
-    planted(Mutant::HidesOlderStore, "S7", "a store from a backup does not name its processes"),
     planted(Mutant::KeepsEpochsBeyondTheEnd, "S9", "a log that lost its tail keeps the epochs that began in it"),
     planted(Mutant::KeepsTornTail, "S9", "an epoch begins in the middle of a message"),
     sampled(Mutant::SkipsCuts, "S9", "a diverged tail is kept"),
@@ -219,6 +217,10 @@ pub const TOLD: &[Mutant] = &[
     Mutant::AwaitsBytesUnderJava,
     // An elected master has no room to begin its epoch, and does not say so.
     Mutant::HidesThatItCannotLead,
+    // A replica whose host has lost its memory does not say so.
+    Mutant::HidesHostRestart,
+    // A store from a backup does not name its processes.
+    Mutant::HidesOlderStore,
     // New controllers take a set that has a history for a new one.
     Mutant::BeginsLostSetsAnew,
     // An operator's choice replaces a relaxed master that still has its lease.

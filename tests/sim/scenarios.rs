@@ -84,6 +84,17 @@ fn a_former_member_lacks_nothing_because_its_master_has_acknowledged_nothing_alo
     assert!(matches!(broken(&without)[..], ["S3" | "S13"]), "{:?}", broken(&without));
 }
 
+#[test]
+fn a_member_that_has_lost_messages_is_not_elected_although_no_other_is_heard() {
+    let power = "3000 ms: kill a.slave for 3000 ms; 3001 ms: power off a.master for 100 ms keeping 0 %";
+    let backup = "3000 ms: restore a.master after 3000 ms; 4500 ms: switch a
+        5500 ms: cut a.slave <> controllers for 5000 ms";
+    for (faults, mutant) in [(power, Mutant::HidesHostRestart), (backup, Mutant::HidesOlderStore)] {
+        let (_, without) = compare_under(2, &format!("pair; {faults}"), mutant);
+        assert!(broken(&without).iter().any(|rule| ["S3", "S7", "S13"].contains(rule)), "{mutant:?}");
+    }
+}
+
 /// Each fault is over before a timeout could end.
 #[test]
 fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
