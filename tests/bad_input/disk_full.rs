@@ -80,7 +80,14 @@ fn no_message_is_deleted_forcibly_for_the_room_that_old_logs_take() {
     let has_deleted = || !inside.join(format!("commitlog/{:020}", 0)).exists();
     assert!(!holds_within(SECOND, has_deleted));
 
-    std::fs::rename(&of_dledger, &set_aside).expect("the store is ours");
+    std::fs::remove_dir_all(&of_dledger).expect("the store is ours");
+    assert!(!holds_within(SECOND, has_deleted));
+
+    // A log is set aside in one step, so the broker must not see this one grow.
+    broker.pause();
+    std::fs::create_dir(&set_aside).expect("the store is ours");
+    std::fs::write(set_aside.join(format!("{:020}", 0)), vec![1; OLD_LOG]).expect("it fits");
+    broker.resume();
     wait_until("the old log makes room", TIMEOUT, || !set_aside.exists());
     assert!(!holds_within(SECOND, has_deleted));
 }

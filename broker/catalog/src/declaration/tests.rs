@@ -99,6 +99,7 @@ fn a_message_group_moves_when_its_old_set_has_closed_and_is_read_when_that_is_fi
     assert_eq!((layout(&cluster), cluster.topic().takes("b", 2)), (Some(1), true));
     cluster.record_topic("a", &["quick"]);
     assert_eq!((layout(&cluster), cluster.topic().takes("a", 2)), (Some(2), true));
+    assert!(!cluster.topic().takes("a", 1), "a send by the closed layout may still be on its way");
     let barrier = |set, queue, group| cluster.declaration().barrier(cluster.topic(), set, queue, group);
     assert_eq!([barrier("a", 0, "slow"), barrier("b", 1, "slow"), barrier("b", 1, "quick")], [Some(10), Some(0), None]);
 }

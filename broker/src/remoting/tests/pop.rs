@@ -295,6 +295,7 @@ async fn a_new_group_gets_all_that_follows_its_first_pop_also_in_queues_that_it_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_gets_all_of_a_queue_that_was_added_while_it_was_away() {
     let broker = Fixture::start_with(|it| it.init_pop_offset_by_check_msg_in_mem = false).await;
+    broker.create_group(&request(LONG, Duration::ZERO).consumer_group, 16).await;
     send_all(&broker, &["old"]).await;
     let newest = PopMessageRequest { init_mode: INIT_MODE_MAX, ..request(LONG, Duration::ZERO) };
     assert_eq!(bodies_of(&pop(&broker, &newest).await), ["old"]);

@@ -464,9 +464,16 @@ fn a_log_that_begins_anew_keeps_the_queue_ends_that_its_master_has_told() {
     let dir = tempfile::tempdir().unwrap();
     let store = master(config(dir.path()));
     fill(&store, 0..20, 'a');
+    // The store writes down only those ends that it does not find in its queues.
+    let wait_all_dispatched = |store: &Store| {
+        store.set_confirm_offset(store.max_offset());
+        wait("all is dispatched", || store.dispatched_offset() == store.max_offset());
+    };
+    wait_all_dispatched(&store);
     store.shutdown().unwrap();
     drop(store);
     let store = Store::open(config(dir.path())).unwrap().0;
+    wait_all_dispatched(&store);
     let told = store.queue_ends();
     assert!(!told.is_empty());
     store.raise_queue_ends(&told).unwrap();
