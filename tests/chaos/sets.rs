@@ -178,7 +178,10 @@ fn a_stopped_group_is_owed_the_messages_of_a_further_set() {
     sets.kill(0);
     sets.admin("updateTopic -b B -t orders -r 1 -w 1");
     assert_eq!(sets.send(1, "orders"), OK);
-    assert_eq!(queries::committed_offset(sets.address(1), "billing", "orders", 0), Some(0));
+    // By default a broker answers 0 also for a group without an offset.
+    let query = queries::offset_request(request::QUERY_CONSUMER_OFFSET, "billing", "orders", 0);
+    let answer = wire::call(sets.address(1), query.with_ext("setZeroIfNotFound", false), TIMEOUT);
+    assert_eq!(answer.expect("an answer").ext.get("offset"), Some("0"));
 }
 
 #[test]
