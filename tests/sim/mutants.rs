@@ -154,7 +154,6 @@ pub const ALL: &[Planted] = &[
     sampled(Mutant::CountsUnflushed, "S11", "with synchronous flush, bytes count before they are on disk"),
     sampled(Mutant::ElectsAnyone, "S7", "a replica outside the set is elected"),
     planted(Mutant::KeepsIdentityOfLostDisk, "S7", "a replica whose disk was exchanged keeps its id"),
-    planted(Mutant::KeepsEpochsBeyondTheEnd, "S9", "a log that lost its tail keeps the epochs that began in it"),
     planted(Mutant::KeepsTornTail, "S9", "an epoch begins in the middle of a message"),
     sampled(Mutant::SkipsCuts, "S9", "a diverged tail is kept"),
     planted(Mutant::CutsEverything, "S9, rmq#6665", "the whole log is cut instead of the tail"),
@@ -170,18 +169,14 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::NewLeaderDoesNotWait, "S5", "a new controller leader does not wait for leases to end"),
     sampled(Mutant::ExpiresBeforeTheLease, "S5", "a master is replaced before its lease has ended"),
     planted(Mutant::OverlooksFrozenClock, "S5", "a lease outlives a pause of the machine and its monotonic clock"),
-    planted(Mutant::TakesUnreachableForDead, "S6", "an unreachable host is taken for a refusing one"),
     planted(Mutant::RemembersEveryLeaver, "S7", "whoever leaves the set stays eligible"),
     sampled(Mutant::StopsWithoutControllers, "S8", "a master without controllers takes no messages"),
     planted(Mutant::CutsToItsConfirmOffset, "S9, KIP-101", "a slave cuts to what it knows to be confirmed"),
-    planted(Mutant::TrustsLeaseWhileDraining, "S10", "a drained master soon goes on, and trusts its lease"),
     sampled(Mutant::GrantsLeasesWhileSwitching, "S10", "a controller grants leases while it moves mastership"),
-    planted(Mutant::DrainsWithoutWaiting, "S10", "mastership is moved before the target has everything"),
     sampled(Mutant::AcknowledgesTopicsAlone, "S13, rmq#9804", "a topic is acknowledged before the members have it"),
     sampled(Mutant::GivesUpTooSoon, "S6, rmq#4800", "a controller waits for half of a master's timeout"),
     planted(Mutant::ShowsUnconfirmed, "S3, rmq#6618", "consumers are shown what is not confirmed"),
     planted(Mutant::HidesDeletedTopics, "S13", "a slave does not hear that a topic was deleted"),
-    planted(Mutant::ExpiresUncopiedFiles, "S14", "a master deletes expired files that a slave has yet to copy"),
     sampled(Mutant::CountsDelaysTooSoon, "delay", "a delayed message counts as delivered when it is stored"),
     planted(Mutant::ForgetsQueueOfDelayed, "delay", "a delayed message loses the number of its queue on its way"),
     planted(Mutant::TakesLostForNotAppended, "forward", "a forwarded send without an answer is sent again at once"),
@@ -221,6 +216,16 @@ pub const TOLD: &[Mutant] = &[
     Mutant::HidesHostRestart,
     // A store from a backup does not name its processes.
     Mutant::HidesOlderStore,
+    // A log that has lost its tail keeps the epochs that began in it.
+    Mutant::KeepsEpochsBeyondTheEnd,
+    // An unreachable host is taken for a refusing one.
+    Mutant::TakesUnreachableForDead,
+    // A drained master soon goes on, and trusts its lease.
+    Mutant::TrustsLeaseWhileDraining,
+    // Mastership is moved before the target has everything.
+    Mutant::DrainsWithoutWaiting,
+    // A master deletes expired files that a slave has yet to copy.
+    Mutant::ExpiresUncopiedFiles,
     // New controllers take a set that has a history for a new one.
     Mutant::BeginsLostSetsAnew,
     // An operator's choice replaces a relaxed master that still has its lease.

@@ -70,6 +70,20 @@ fn a_master_that_is_only_not_heard_for_a_moment_is_not_replaced() {
 }
 
 #[test]
+fn a_host_that_answers_no_probe_is_not_taken_for_dead() {
+    let trace = "3000 ms: break controllers and a.master; 3000.2 ms: cut a.master > controllers for 1400 ms";
+    let (_, without) = compare_under(2, trace, Mutant::TakesUnreachableForDead);
+    assert!(broken(&without).contains(&"S6"), "{:?}", broken(&without));
+}
+
+#[test]
+fn a_switchover_waits_for_a_target_that_is_behind() {
+    let trace = "relaxed; 2900 ms: cut a.master > a for 500 ms; 3000 ms: switch a";
+    let (_, without) = compare(trace, Mutant::DrainsWithoutWaiting);
+    assert!(broken(&without).contains(&"S10"), "{:?}", broken(&without));
+}
+
+#[test]
 fn data_after_an_election_the_tail_that_nobody_confirmed_is_cut() {
     let (_, without) = compare("3000 ms: cut a.master <> servers for 4000 ms", Mutant::SkipsCuts);
     // The slave's history already says that the new master wrote these bytes. Readers would see them next (S3).
@@ -93,6 +107,13 @@ fn a_member_that_has_lost_messages_is_not_elected_although_no_other_is_heard() {
         let (_, without) = compare_under(2, &format!("pair; {faults}"), mutant);
         assert!(broken(&without).iter().any(|rule| ["S3", "S7", "S13"].contains(rule)), "{mutant:?}");
     }
+}
+
+#[test]
+fn a_log_that_has_lost_its_tail_forgets_the_epoch_that_began_there() {
+    let trace = "pair; 3000 ms: switch a; 3100 ms: power off a.slave for 100 ms keeping 0 %";
+    let (_, without) = compare(trace, Mutant::KeepsEpochsBeyondTheEnd);
+    assert!(broken(&without).contains(&"S9"), "{:?}", broken(&without));
 }
 
 /// Each fault is over before a timeout could end.
