@@ -196,7 +196,6 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::HidesFailedPuts, "archive", "an upload that has failed counts as done"),
     planted(Mutant::WritesNoChecksums, "damage", "only the body of a record has a checksum"),
     planted(Mutant::TakesJavaSlavesForWhole, "S3", "a slave of RocketMQ's has everything as soon as it connects"),
-    planted(Mutant::PromisesNothingToJava, "S2", "a slave does not keep its promise to a master of RocketMQ's on disk"),
 ];
 
 /// Bugs that random schedules rarely reveal. Most are bugs of slaves under a master of RocketMQ's. `scenarios.rs` has a
@@ -210,6 +209,8 @@ pub const TOLD: &[Mutant] = &[
     Mutant::TakesJavaForBaton,
     // The slave sends nothing before the first byte has come. RocketMQ's master sends nothing to a silent slave.
     Mutant::AwaitsBytesUnderJava,
+    // The slave does not keep its promise on disk.
+    Mutant::PromisesNothingToJava,
     // An elected master has no room to begin its epoch, and does not say so.
     Mutant::HidesThatItCannotLead,
     // A replica whose host has lost its memory does not say so.

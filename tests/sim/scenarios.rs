@@ -299,7 +299,7 @@ fn after_a_master_of_rocketmqs_one_of_ours_promises_anew() {
 
 /// Schedules that reveal rare planted bugs. Each breaks the named rule under some seed with the bug. The same run
 /// without the bug breaks none.
-const RARE: [(Mutant, &str, &str); 17] = [
+const RARE: [(Mutant, &str, &str); 18] = [
     (
         Mutant::TakesClosedLeaderForDead,
         "S5",
@@ -362,6 +362,7 @@ const RARE: [(Mutant, &str, &str); 17] = [
          50000 ms: kill B2 for 4000 ms; 51000 ms: designate B3",
     ),
     (Mutant::AwaitsBytesUnderJava, "S14", "mixed; calm at 60000 ms; 10000 ms: designate B1; 50000 ms: designate B3"),
+    (Mutant::PromisesNothingToJava, "S2", "mixed; calm at 60000 ms; 10000 ms: designate B1; 50000 ms: designate B3"),
     // RocketMQ's master leads an epoch without a byte, so its history leaves out the next epoch that it leads.
     (
         Mutant::TakesJavaForBaton,
