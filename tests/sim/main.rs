@@ -177,7 +177,7 @@ impl MutantSearch {
         found
     }
 
-    /// Most bugs need a certain cluster, and short runs try many more of those in the same time. So long ones come later.
+    /// Most bugs need a certain cluster, and short runs try more of those in the same time. So long ones come later.
     fn seeds(&self) -> Vec<u64> {
         let is_long = |seed| Profile::draw(&mut Rng::new(seed)).faults_until > 100_000_000;
         let mut seeds = Vec::from_iter(self.first..self.first + self.most);

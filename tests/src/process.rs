@@ -12,8 +12,8 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
-/// Returns the path of a program under test. It is in the folder `BATON_PROGRAMS`, or else in `target/<profile>/`, above
-/// the folder of the running test.
+/// Returns the path of a program under test. It is in the folder `BATON_PROGRAMS`, or else in `target/<profile>/`,
+/// above the folder of the running test.
 pub fn binary(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("the running test has a path");
     let build = test.ancestors().find(|it| it.ends_with("build")).expect("the test is in target/<profile>/build");
