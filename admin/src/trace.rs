@@ -26,10 +26,7 @@ pub(crate) async fn find(admin: &Admin, sets: &[BrokerData], request: &TraceRequ
     // All sets but one lack the message. None may search its packs while another has it in the log.
     let in_logs = ask(admin, sets, &TraceRequest { without_packs: Some(true), ..request.clone() }).await?;
     if !in_logs.messages.is_empty() {
-        // A set with packs may have older messages with this key, but none with this id.
-        let name = request.key.as_deref().unwrap_or_default();
-        let is_key = in_logs.messages.iter().any(|it| has_keys(it.keys.as_deref(), name));
-        return Ok(Found { is_cut: in_logs.is_cut && is_key, ..in_logs });
+        return Ok(in_logs);
     }
     let told = Vec::from_iter(sets.iter().filter(|it| !in_logs.left_out.contains_key(&it.broker_name)).cloned());
     let mut found = ask(admin, &told, request).await?;
@@ -55,6 +52,9 @@ async fn ask(admin: &Admin, sets: &[BrokerData], request: &TraceRequest) -> Resu
         };
         found.left_out.insert(set.broker_name.clone(), why);
     }
+    // Older messages may share a key, but not an id.
+    let name = request.key.as_deref().unwrap_or_default();
+    found.is_cut &= found.messages.is_empty() || found.messages.iter().any(|it| has_keys(it.keys.as_deref(), name));
     found.messages.sort_by_key(|it| it.steps.first().and_then(|step| step.at_ms));
     Ok(found)
 }

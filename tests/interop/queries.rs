@@ -20,8 +20,8 @@ fn start(java: &Java, cluster: &Cluster) -> Process {
     application
 }
 
-/// Whether this broker, whatever its role is, finds a message by its key.
-fn finds(broker: &Node, key: &str) -> bool {
+/// Whether this broker, whatever its role is, has a message's key in its index files.
+fn has_indexed(broker: &Node, key: &str) -> bool {
     let header = QueryMessageRequest {
         topic: "orders".into(),
         key: key.into(),
@@ -31,7 +31,7 @@ fn finds(broker: &Node, key: &str) -> bool {
         unique_key_query: None,
     };
     let request = proto::remoting::Frame::request(request::QUERY_MESSAGE).with_header(&header);
-    wire::call(&broker.address, request, TIMEOUT).is_ok_and(|it| it.code == queries::OK)
+    wire::call(&broker.address, request, TIMEOUT).is_ok_and(|it| queries::is_from_index_files(&it))
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn a_java_client_finds_its_messages_after_a_failover_and_without_the_index_files
     ask(&mut application, "place", "PLACED 20");
     ask(&mut application, "find", "FOUND 20 in search 1");
     for broker in &cluster.brokers {
-        wait_until("each replica has an index of its own", TIMEOUT, || finds(broker, "order-19"));
+        wait_until("each replica has an index of its own", TIMEOUT, || has_indexed(broker, "order-19"));
     }
 
     let master = cluster.wait_master();
@@ -54,7 +54,7 @@ fn a_java_client_finds_its_messages_after_a_failover_and_without_the_index_files
     ask(&mut application, "send 20", "SENT 40");
     ask(&mut application, "find", "FOUND 40 in search 2");
     cluster.brokers[master].start();
-    wait_until("the old master has the new messages", TIMEOUT, || finds(&cluster.brokers[master], "order-39"));
+    wait_until("the old master has the new messages", TIMEOUT, || has_indexed(&cluster.brokers[master], "order-39"));
 
     for broker in &mut cluster.brokers {
         broker.stop();
@@ -64,7 +64,7 @@ fn a_java_client_finds_its_messages_after_a_failover_and_without_the_index_files
     cluster.wait_whole();
     ask(&mut application, "find", "FOUND 40 in search 3");
     for broker in &cluster.brokers {
-        wait_until("each replica has built its index again", TIMEOUT, || finds(broker, "order-0"));
+        wait_until("each replica has built its index again", TIMEOUT, || has_indexed(broker, "order-0"));
     }
 }
 

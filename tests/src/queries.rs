@@ -266,3 +266,10 @@ pub fn offset_request(code: i32, group: &str, topic: &str, queue_id: i32) -> Fra
 fn ask(address: &str, request: Frame) -> Option<Frame> {
     wire::call(address, request, PROMPT).ok().filter(|it| it.code == OK)
 }
+
+/// Whether a query by key has found messages, and the index files have them all. A broker finds newer ones in its log.
+pub fn is_from_index_files(answer: &Frame) -> bool {
+    let Ok(header) = answer.header::<proto::header::QueryMessageResponse>() else { return false };
+    let newest = proto::message::records(&answer.body).flatten().map(|it| it.physical_offset).max();
+    header.index_last_update_timestamp > 0 && newest.is_some_and(|it| it <= header.index_last_update_phyoffset)
+}

@@ -11,6 +11,7 @@ use crate::rate::{Work, repeat_within};
 use crate::requests::{create_topics, send};
 use admin::mqbench::quick_start::BROKER_SET;
 use anyhow::{Context, bail, ensure};
+use baton_tests::queries::is_from_index_files;
 use bytes::Bytes;
 use client::MessageQueue;
 use futures_util::future::try_join_all;
@@ -72,7 +73,8 @@ pub async fn measure(servers: &Servers, feature: Feature, load: Load) -> anyhow:
             let (sent, remoting) = (fill().await?, cell.remoting()?);
             // The index follows the log, so it is complete once it has a message that was sent after all others.
             cell.send(0, sent).await?;
-            until("the index is complete", async || remoting.query(topic, &key(sent)).await.is_ok()).await?;
+            let is_indexed = async || remoting.query(topic, &key(sent)).await.is_ok_and(|it| is_from_index_files(&it));
+            until("the index is complete", is_indexed).await?;
             timed(servers, cell.repeat(Step::Query { sent }, u64::MAX)).await
         }
         Feature::ColdBacklog => {
@@ -146,7 +148,7 @@ impl Work for (Arc<Cell>, Step) {
                 let position = cell.positions.lock()[number as usize];
                 cell.remoting()?.send_back(&cell.topic, position).await.map(|()| 1)
             }
-            Step::Query { sent } => cell.remoting()?.query(&cell.topic, &key(number % sent)).await.map(|()| 1),
+            Step::Query { sent } => cell.remoting()?.query(&cell.topic, &key(number % sent)).await.map(|_| 1),
         }
     }
 }

@@ -71,14 +71,14 @@ impl Remoting {
     }
 
     /// Fails unless exactly the message with this key is found.
-    pub async fn query(&self, topic: &str, key: &str) -> anyhow::Result<()> {
+    pub async fn query(&self, topic: &str, key: &str) -> anyhow::Result<Frame> {
         let (topic, end_timestamp) = (topic.into(), i64::MAX);
         let header = QueryMessageRequest { topic, key: key.into(), max_num: 32, end_timestamp, ..Default::default() };
         let answer = self.succeed(request::QUERY_MESSAGE, &header).await?;
         let found = records(&answer.body).collect::<Result<Vec<_>, _>>()?;
         // Keys with the same hash come too, and are left to the client.
         match found.iter().filter(|it| properties::get(it.properties, properties::KEYS) == Some(key)).count() {
-            1 => Ok(()),
+            1 => Ok(answer),
             count => bail!("{count} messages have the key {key}"),
         }
     }

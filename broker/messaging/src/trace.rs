@@ -62,7 +62,7 @@ pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, 
             // Packs may be far away, so a message that the log has does not wait for them.
             if let Some(word) = words().next().filter(|_| found.is_empty() && matches!(wanted, Wanted::Named(_))) {
                 found.extend(search.packed_by_key(topic, word, 0)?.into_iter().filter(is_named));
-            } else if found.iter().all(|it| has_keys(it.property(KEYS), name)) {
+            } else {
                 search.leave_packs_out(topic);
             }
         }
@@ -114,6 +114,8 @@ fn of_send(search: &Search<'_>, topic: &str, newest: &Stored) -> Result<MessageT
     };
     let readers = queued.map(|it| group::readers(broker, &it)).unwrap_or_default();
     trace.groups_left_out = readers.len().saturating_sub(MOST_GROUPS);
-    trace.groups = group::traces(search, topic, readers.into_iter().take(MOST_GROUPS))?;
+    for (group, message) in readers.into_iter().take(MOST_GROUPS) {
+        trace.groups.push(group::trace(search, &group, topic, message)?);
+    }
     Ok(trace)
 }

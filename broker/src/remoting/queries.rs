@@ -24,9 +24,6 @@ const MOST: usize = 64;
 const MOST_UNIQUE: usize = 32;
 /// Most bytes of an answer, unless one message is longer.
 const MOST_BYTES: usize = 4 << 20;
-/// An index that lacks more bytes than this does not prove that a key is missing.
-/// A complete index counts its last message as lacking, and that is shorter.
-const INDEX_LAG: Offset = 32 << 20;
 /// How long messages that the log has wait for older ones with their key. The bucket may be away, or have years.
 const OLDER_ONES: Duration = Duration::from_secs(1);
 
@@ -67,9 +64,7 @@ fn with_key(broker: &Broker, found: FoundByKey, packed: Vec<Bytes>) -> HandledNo
     if !messages.is_empty() {
         return Ok(success().with_header(&header).with_body(copied(broker.store_host, &messages)));
     }
-    if found.unindexed_bytes > INDEX_LAG {
-        let why =
-            format!("the index is being built, and lacks {} MiB of the log: ask again", found.unindexed_bytes >> 20);
+    if let Some(why) = found.why_behind() {
         return Err(refuse(response::SYSTEM_BUSY, why).with_header(&header));
     }
     let (code, why) = match broker.config.message_index_enable {

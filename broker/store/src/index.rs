@@ -1,7 +1,8 @@
 //! The index: finds messages by their keys. It has RocketMQ's format, which [`layout`] describes.
 //!
 //! A thread of its own reads the log behind dispatch and adds the keys. So a slow or full disk delays the index, but
-//! neither appends nor consumers. Nothing is queued for the index: what it lacks is in the log.
+//! neither appends nor consumers. Nothing is queued for the index: what it lacks is in the log, where queries
+//! find it too ([`unindexed`]).
 //!
 //! The files are a hint. A query compares each record with what was asked for, so an entry that points to a record that
 //! was cut does no harm. What the files lack or have too much is found at the start, by the newest entries
@@ -11,6 +12,7 @@ mod build;
 mod file;
 mod layout;
 mod query;
+mod unindexed;
 
 pub use layout::{IndexSize, keys};
 pub use query::FoundByKey;
@@ -24,8 +26,9 @@ use jiff::tz::TimeZone;
 use proto::Offset;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tracing::{info, warn};
+use unindexed::UnindexedKeys;
 
 pub(crate) struct Index {
     dir: PathBuf,
@@ -33,20 +36,22 @@ pub(crate) struct Index {
     disk: Disk,
     /// From the oldest to the newest. Only the newest takes keys.
     files: ArcSwap<Vec<Arc<IndexFile>>>,
+    /// The files have the keys of everything below this offset, where a record begins. 0 until they are opened.
+    indexed: AtomicI64,
+    unindexed: Mutex<UnindexedKeys>,
     builder: Mutex<Builder>,
     /// Where the log was cut since the index thread has last looked. [`Offset::MAX`] if it was not.
     cut_to: AtomicI64,
+    /// Grows when the log is cut, and before files are given up. What a query has seen before may then be wrong.
+    generation: AtomicU64,
     /// Whether the index thread is to pause before its next round.
     is_deferred: AtomicBool,
-    /// Whether a query waits for its next round.
-    is_awaited: AtomicBool,
 }
 
 /// The state of the index thread.
 struct Builder {
-    /// The files have the keys of everything below this offset, where a record begins. `None` if the files have to be
-    /// opened and compared with the log first: at the start, and after an error.
-    position: Option<Offset>,
+    /// Whether the files were opened and compared with the log, since the start and the last error.
+    is_resumed: bool,
     trust: Trust,
     /// Whether the last round has failed. This limits the warnings to one.
     fails: bool,
@@ -63,9 +68,20 @@ pub(crate) enum Trust {
 impl Index {
     /// Reads no file yet.
     pub fn new(dir: PathBuf, size: IndexSize, disk: Disk, trust: Trust) -> Index {
-        let builder = Mutex::new(Builder { position: None, trust, fails: false });
-        let (files, is_deferred, is_awaited) = Default::default();
-        Index { dir, size, disk, files, builder, cut_to: AtomicI64::new(Offset::MAX), is_deferred, is_awaited }
+        let builder = Mutex::new(Builder { is_resumed: false, trust, fails: false });
+        let (files, unindexed, generation, is_deferred) = Default::default();
+        let (indexed, cut_to) = (AtomicI64::new(0), AtomicI64::new(Offset::MAX));
+        Index { dir, size, disk, files, indexed, unindexed, builder, cut_to, generation, is_deferred }
+    }
+
+    /// Up to where the files have the keys of the log as it is now.
+    fn end(&self) -> Offset {
+        // In this order, because the index thread forgets a cut after it has lowered `indexed`.
+        self.cut_to.load(Ordering::Acquire).min(self.indexed.load(Ordering::Acquire))
+    }
+
+    fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
     }
 
     /// Whether the log was cut since the index thread has last looked.

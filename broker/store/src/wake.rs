@@ -14,11 +14,6 @@ impl Wake {
         let _ = self.thread.set(std::thread::current());
     }
 
-    /// False for a store without threads, whose owner runs the tasks.
-    pub fn has_thread(&self) -> bool {
-        self.thread.get().is_some()
-    }
-
     pub fn wake(&self) {
         if let Some(thread) = self.thread.get() {
             thread.unpark();

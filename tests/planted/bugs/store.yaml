@@ -588,6 +588,30 @@
       sound: intact.flatten().unwrap_or(next_file)
       faulty: next_file
 
+- name: QueryMissesUndispatchedMessages
+  what: a query misses acknowledged messages until their dispatch, so a dead letter seems to be consumed
+  test: index::tests::a_query_finds_confirmed_messages_while_the_index_thread_stands_still
+  edits:
+    - file: broker/store/src/index/unindexed.rs
+      sound: self.confirm_offset().max(dispatched)
+      faulty: dispatched
+
+- name: QuerySkipsHalfConfirmedMessage
+  what: a query takes a message that is confirmed in part for damage
+  test: index::tests::a_query_finds_a_message_as_soon_as_all_of_it_is_confirmed
+  edits:
+    - file: broker/store/src/index/unindexed.rs
+      sound: self.is_record_beyond(from, confirmed)
+      faulty: 'false'
+
+- name: QueryKeepsKeysOfCutLog
+  what: after a cut, a query misses the messages that have taken the place of the old ones
+  test: index::tests::a_query_follows_a_cut_before_the_index_thread_does
+  edits:
+    - file: broker/store/src/index/unindexed.rs
+      sound: known.generation != generation
+      faulty: 'false'
+
 - name: LinkedTopicIsOverlooked
   what: each start builds all queues anew if a topic's folder is a link
   test: tests::restarting::a_start_finds_the_queues_of_a_topic_whose_folder_is_a_link

@@ -224,8 +224,16 @@ pub fn verify_queues(store: &Store, model: &Model) -> Finding {
     Ok(())
 }
 
-/// S12: each message that consumers see is found by its key, and nothing else is.
+/// S12: the index files alone are enough for [`verify_keys`].
 pub fn verify_index(store: &Store, model: &Model) -> Finding {
+    let (indexed, end) = (store.indexed_offset().max(begin(store)), store.dispatched_offset());
+    let is_empty = end <= model.base;
+    ensure!(indexed >= end || is_empty || model.tainted, "S12", "the index ends at {indexed}, {end} is dispatched");
+    verify_keys(store, model)
+}
+
+/// S12: each message that consumers see is found by its key, and none that is not confirmed.
+pub fn verify_keys(store: &Store, model: &Model) -> Finding {
     // The index skips what it cannot read, and the rest of that file.
     if model.tainted {
         return Ok(());
@@ -246,7 +254,8 @@ pub fn verify_index(store: &Store, model: &Model) -> Finding {
             it.queue,
             it.from
         );
-        ensure!(offsets.iter().all(|it| *it < end), "S3", "a key finds {offsets:?}, {end} is dispatched");
+        let confirmed = store.confirm_offset().max(end);
+        ensure!(offsets.iter().all(|it| *it < confirmed), "S3", "a key finds {offsets:?}, {confirmed} is confirmed");
     }
     Ok(())
 }

@@ -325,11 +325,14 @@ impl StoreRun {
         self.say(format_args!("{task:?}: flushed {flushed}, dispatched {dispatched}"));
     }
 
-    /// Brings the index up to date. On a disk that works every visible message is then found by its key.
+    /// Brings the index up to date. On a disk that works every visible message is found by its key, before and after.
     fn index(&mut self) -> Finding {
+        let works = |it: &Self| it.pages.health() == Health::Well && !it.pages.is_dead();
+        if works(self) {
+            checks::verify_keys(self.store(), &self.model)?;
+        }
         self.run_task(BackgroundTask::Index);
-        let works = self.pages.health() == Health::Well && !self.pages.is_dead();
-        if works { checks::verify_index(self.store(), &self.model) } else { Ok(()) }
+        if works(self) { checks::verify_index(self.store(), &self.model) } else { Ok(()) }
     }
 
     /// S9: cuts the log, mostly where a record ends.

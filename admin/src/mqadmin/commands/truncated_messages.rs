@@ -224,8 +224,8 @@ async fn send_again(
     Ok("sent")
 }
 
-/// Waits until the brokers find a message that was sent. Their index is a little behind the log. So the next part of
-/// the list, or the next run, would otherwise send its messages twice.
+/// Waits until the brokers find a message that was sent. RocketMQ's index is a little behind its log. So the next
+/// part of the list, or the next run, would otherwise send its messages twice.
 async fn wait_found(context: &Context, message: &MessageView) {
     let deadline = Instant::now() + INDEXED;
     while !is_stored(context, message).await.unwrap_or(false) && Instant::now() < deadline {

@@ -40,31 +40,18 @@ pub(super) fn readers(broker: &Broker, message: &Stored) -> BTreeMap<String, Sto
     all
 }
 
-/// First the places, then the copies: a group passes a failed message only after its copy is made. The groups share
-/// the wait for the index in between.
-pub(super) fn traces(
-    search: &Search<'_>,
-    topic: &str,
-    readers: impl Iterator<Item = (String, Stored)>,
-) -> Result<Vec<GroupTrace>, OperationError> {
-    let with_place = |(group, message): (String, Stored)| Ok((place_of(search, &group, &message)?, group, message));
-    let placed: Vec<_> = readers.map(with_place).collect::<Result<_, OperationError>>()?;
-    placed.into_iter().map(|(place, group, message)| trace(search, &group, topic, message, place)).collect()
-}
-
-fn trace(
+pub(super) fn trace(
     search: &Search<'_>,
     group: &str,
     topic: &str,
     message: Stored,
-    mut place: Place,
 ) -> Result<GroupTrace, OperationError> {
     let broker = search.broker;
     let mut records = vec![message.clone()];
-    for round in 0..MOST_ROUNDS {
-        if round > 0 {
-            place = place_of(search, group, records.last().unwrap_or(&message))?;
-        }
+    let mut place = Place::default();
+    for _ in 0..MOST_ROUNDS {
+        // First the place, then the copies: a group passes a failed message only after its copy is made.
+        place = place_of(search, group, records.last().unwrap_or(&message))?;
         let found = with_copies(search, group, topic, &message)?;
         if std::mem::replace(&mut records, found).len() == records.len() {
             break;
@@ -178,7 +165,6 @@ fn sent_again(search: &Search<'_>, retries: &[&String], letter: &Stored) -> Resu
 
 fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, OperationError> {
     let (broker, Stored { topic, queue_id, offset, .. }) = (search.broker, record);
-    search.note_table_read();
     if let Some(mastership) = broker.mastership() {
         mastership.record_pops();
     }

@@ -22,15 +22,11 @@ const MOST_SCANNED: i64 = 1_024;
 const MOST_PACKED_BYTES: usize = 16 << 20;
 /// Another master may have stored a copy.
 const CLOCKS_DIFFER_MS: i64 = 3_600_000;
-/// An index that lacks more bytes does not prove that there is no copy.
-const INDEX_LAG: Offset = 32 << 20;
 
 pub(super) struct Search<'a> {
     pub broker: &'a Broker,
     records: Cell<usize>,
     is_cut: Cell<bool>,
-    /// Whether the index has all that was confirmed when the trace has begun, or has last read a table.
-    is_indexed: Cell<bool>,
 }
 
 impl<'a> Search<'a> {
@@ -40,7 +36,7 @@ impl<'a> Search<'a> {
             return Err(OperationError::Failed(why.into()));
         }
         broker.check_tables()?;
-        Ok(Search { broker, records: Cell::new(0), is_cut: Cell::new(false), is_indexed: Cell::new(false) })
+        Ok(Search { broker, records: Cell::new(0), is_cut: Cell::new(false) })
     }
 
     /// Whether a search has left older records out.
@@ -48,20 +44,11 @@ impl<'a> Search<'a> {
         self.is_cut.get()
     }
 
-    /// A table may have moved on because of a new record, so the next search has to find that record.
-    pub(super) fn note_table_read(&self) {
-        self.is_indexed.set(false);
-    }
-
     /// In the order of the log.
     pub(super) fn by_key(&self, topic: &str, key: &str) -> Result<Vec<Stored>, OperationError> {
-        if !self.is_indexed.replace(true) {
-            self.broker.store.wait_indexed();
-        }
-        let found = self.broker.store.query_indexed(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
-        if found.unindexed_bytes > INDEX_LAG {
-            let lacks = found.unindexed_bytes >> 20;
-            return Err(OperationError::Busy(format!("the index is being built, and lacks {lacks} MiB: ask again")));
+        let found = self.broker.store.query(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
+        if let Some(why) = found.why_behind() {
+            return Err(OperationError::Busy(why));
         }
         self.count(found.messages.len())?;
         self.is_cut.set(self.is_cut() || found.is_incomplete || found.messages.len() == MOST_COPIES);
@@ -147,7 +134,6 @@ impl<'a> Search<'a> {
 
     /// Whether the transaction of a half message has ended.
     pub(super) fn transaction(&self, half: &Stored) -> Result<Transaction, OperationError> {
-        self.note_table_read();
         let mastership = self.broker.own_mastership().filter(|it| it.transactions.is_complete());
         if mastership.as_ref().is_some_and(|it| it.transactions.is_open(half.offset)) {
             return Ok(Transaction::Open);

@@ -118,6 +118,34 @@ async fn a_failed_message_is_followed_to_its_dead_letter_and_beyond() {
     broker.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_that_fails_during_its_trace_does_not_seem_to_be_consumed() {
+    let broker = start().await;
+    for number in 0..16 {
+        order(&broker, &number.to_string(), &[]).await;
+    }
+    broker.commit("T", 0, 0).await;
+    let (pulled, _) = broker.pull("T", 0, "*", Duration::ZERO).await;
+    let fail_all = async {
+        for record in records(&pulled.body).map(|it| it.expect("a record")) {
+            send_back(&broker, record.physical_offset, -1).await;
+            broker.commit("T", 0, record.queue_offset + 1).await;
+        }
+    };
+    let watch = async {
+        loop {
+            let messages = traces(&broker, "T", "order").await.messages;
+            let fates = Vec::from_iter(messages.iter().map(|it| &it.groups[0].fate));
+            assert!(fates.iter().all(|it| matches!(it, Fate::Uncommitted { .. } | Fate::DeadLetter)), "{fates:?}");
+            if fates == [&Fate::DeadLetter; 16] {
+                break;
+            }
+        }
+    };
+    tokio::time::timeout(DEADLINE, async { tokio::join!(fail_all, watch) }).await.expect("all are dead letters");
+    broker.stop().await;
+}
+
 fn reset(broker: &Fixture, offset: i64) {
     let queue = messaging::waiting::GroupQueue { topic: "T".into(), group: "CG".into(), queue_id: 0 };
     broker.broker().reset_offset(&queue, offset);

@@ -18,30 +18,32 @@ use tracing::warn;
 /// Log bytes that are read at once.
 const READ_BYTES: usize = 1 << 20;
 /// Scattered keys, such as UUIDs, cost two system calls each, unless there are so many that their slots are neighbours.
-/// So a round waits for this much of the log or for this time, unless a query needs it sooner.
+/// So a round waits for this much of the log or for this time.
 const ROUND_BYTES: Offset = 32 << 20;
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 /// This limits the memory for the keys of a round.
 const ROUND_KEYS: usize = 100_000;
-/// How often the thread looks whether a round is due. A query wakes it, so that appends need not.
+/// How often the thread looks whether a round is due, so that appends need not wake it.
 const IDLE: Duration = Duration::from_millis(100);
-/// How long a query waits at most for the keys of new messages, and how often it looks for them.
-const QUERY_WAIT: Duration = Duration::from_millis(500);
-const QUERY_POLL: Duration = Duration::from_millis(1);
 /// Pause after an error, such as a full disk.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The keys of a part of the log.
 #[derive(Debug, PartialEq, Eq)]
-struct Batch {
-    keys: Vec<Key>,
+pub(super) struct Batch {
+    pub keys: Vec<Key>,
     /// Place and store time of the last record, with or without keys.
-    last: Option<(Offset, i64)>,
+    pub last: Option<(Offset, i64)>,
     /// Where the next part begins.
-    end: Offset,
+    pub end: Offset,
 }
 
 impl Store {
+    /// The index files have the keys of everything below this offset.
+    pub fn indexed_offset(&self) -> Offset {
+        self.index.as_ref().map_or(0, Index::end)
+    }
+
     /// Lets the index thread pause before its next round.
     pub(crate) fn defer_index(&self) {
         if let Some(index) = &self.index {
@@ -54,6 +56,7 @@ impl Store {
     pub(crate) fn cut_index(&self, to: Offset) {
         if let Some(index) = &self.index {
             index.cut_to.fetch_min(to, Ordering::AcqRel);
+            index.generation.fetch_add(1, Ordering::AcqRel);
         }
     }
 
@@ -69,7 +72,7 @@ impl Store {
             let began = Instant::now();
             match self.index_once(index) {
                 // A rebuild reads the whole log. It leaves half of the disk's time to consumers.
-                Ok(Next::GoOn) if self.may_be_on_disk_only(self.indexed_offset(index)) => {
+                Ok(Next::GoOn) if self.may_be_on_disk_only(index.end()) => {
                     std::thread::park_timeout(began.elapsed());
                 }
                 Ok(Next::GoOn) => {}
@@ -82,37 +85,20 @@ impl Store {
     /// Adds the newest keys at a clean stop. RocketMQ's broker would not, if it took the store over.
     pub(crate) fn complete_index(&self) {
         if let Some(index) = &self.index
-            && !self.may_be_on_disk_only(self.indexed_offset(index))
+            && !self.may_be_on_disk_only(index.end())
         {
             while self.index_once(index) == Ok(Next::GoOn) {}
         }
     }
 
     fn wait_for_round(&self, index: &Index) {
-        let (indexed, deadline) = (self.indexed_offset(index), Instant::now() + ROUND_INTERVAL);
+        let (indexed, deadline) = (index.end(), Instant::now() + ROUND_INTERVAL);
         loop {
             std::thread::park_timeout(IDLE);
-            let is_needed = index.is_awaited.swap(false, Ordering::AcqRel) || index.is_cut();
             let is_worthwhile = self.dispatched_offset() - indexed >= ROUND_BYTES || Instant::now() >= deadline;
-            if is_needed || is_worthwhile || self.is_stopped() {
+            if index.is_cut() || is_worthwhile || self.is_stopped() {
                 return;
             }
-        }
-    }
-
-    /// Wakes the index thread, and waits briefly until it has added all confirmed messages. It does not wait for an
-    /// index that is being rebuilt or cannot be written.
-    pub fn wait_indexed(&self) {
-        let Some(index) = &self.index else { return };
-        let (end, deadline) = (self.confirmed_records_end(), Instant::now() + QUERY_WAIT);
-        while self.wakes.index.has_thread() && Instant::now() < deadline {
-            let position = index.builder.try_lock_until(deadline).and_then(|it| it.position);
-            if position.is_none_or(|it| (it >= end && !index.is_cut()) || self.may_be_on_disk_only(it)) {
-                return;
-            }
-            index.is_awaited.store(true, Ordering::Release);
-            self.wakes.index.wake();
-            std::thread::sleep(QUERY_POLL);
         }
     }
 
@@ -121,43 +107,41 @@ impl Store {
         let mut builder = index.builder.lock();
         let round = self.index_round(index, &mut builder);
         let failed_before = std::mem::replace(&mut builder.fails, round.is_err());
+        builder.is_resumed = round.is_ok();
+        index.unindexed.lock().forget_below(index.end());
         round.map_err(|error| {
             if !failed_before {
-                warn!(%error, "the index cannot be written, so new messages are not found by their keys; trying again");
+                warn!(%error, "the index cannot be written, so queries by key may soon be refused; trying again");
             }
         })
     }
 
-    /// The keys of everything below this offset are in the index. 0 before the first round.
-    fn indexed_offset(&self, index: &Index) -> Offset {
-        index.builder.lock().position.unwrap_or(0)
-    }
-
-    /// After an error the builder has no position, so that the next round looks again at what is on disk.
     fn index_round(&self, index: &Index, builder: &mut Builder) -> Result<Next, StoreError> {
-        let position = match builder.position.take() {
-            Some(position) => position,
-            None => {
-                let covered = self.checkpoint.saved().index_timestamp;
-                index.open_files((builder.trust == Trust::Checkpoint).then_some(covered))?;
-                builder.trust = Trust::All;
-                // The last round may have failed because expired files fill the disk.
-                index.expire(self.log.min())?;
-                self.resume_index(index)?
+        if !builder.is_resumed {
+            if builder.trust == Trust::Checkpoint {
+                index.indexed.store(0, Ordering::Release);
+                index.generation.fetch_add(1, Ordering::AcqRel);
             }
-        };
-        let from = self.follow_cut(index, position)?.max(self.log.min());
+            let covered = self.checkpoint.saved().index_timestamp;
+            index.open_files((builder.trust == Trust::Checkpoint).then_some(covered))?;
+            builder.trust = Trust::All;
+            // The last round may have failed because expired files fill the disk.
+            index.expire(self.log.min())?;
+            index.indexed.store(self.resume_index(index)?, Ordering::Release);
+        }
+        Store::follow_cut(index)?;
+        let from = index.indexed.load(Ordering::Acquire).max(self.log.min());
         let limit = self.dispatched_offset();
         index.expire(self.log.min())?;
         if from >= limit || self.log.files().is_empty() {
-            builder.position = Some(from.max(0));
+            index.indexed.store(from.max(0), Ordering::Release);
             return Ok(Next::Pause);
         }
         let batch = self.collect_round(index, from, limit);
         if let Some(last) = batch.last {
             self.put_keys(index, builder, &batch.keys, last)?;
         }
-        builder.position = Some(batch.end);
+        index.indexed.store(batch.end, Ordering::Release);
         // Under load there is always more by now, but a round for a few keys costs as much as one for hundreds.
         Ok(if batch.end > from && batch.end < limit { Next::GoOn } else { Next::Pause })
     }
@@ -178,7 +162,7 @@ impl Store {
 
     /// Reads the keys of whole records. This skips what is no record, or what the disk cannot read: no query could
     /// return it.
-    fn collect_keys(&self, index: &Index, from: Offset, limit: Offset) -> Batch {
+    pub(super) fn collect_keys(&self, index: &Index, from: Offset, limit: Offset) -> Batch {
         // More keys of one record would not fit into a file.
         let most = (index.size.entries - FIRST) as usize;
         let mut batch = Batch { keys: Vec::new(), last: None, end: from };
@@ -252,12 +236,13 @@ impl Store {
         self.checkpoint.save(|it| it.index_timestamp = it.index_timestamp.max(end))
     }
 
-    /// Removes the entries behind the place where the log was cut, if it was. Returns where to go on.
-    fn follow_cut(&self, index: &Index, position: Offset) -> Result<Offset, StoreError> {
+    /// Removes the entries behind the place where the log was cut, if it was.
+    fn follow_cut(index: &Index) -> Result<(), StoreError> {
         let to = index.cut_to.load(Ordering::Acquire);
         if to == Offset::MAX {
-            return Ok(position);
+            return Ok(());
         }
+        index.indexed.fetch_min(to, Ordering::AcqRel);
         while let Some(newest) = index.newest().filter(|it| it.header().end_offset >= to) {
             let kept =
                 newest.partition(|entry| !entry.is_blank() && entry.offset < to).at(&newest.path, "read index")?;
@@ -265,7 +250,7 @@ impl Store {
         }
         // If the log was cut again meanwhile, the next round follows.
         let _ = index.cut_to.compare_exchange(to, Offset::MAX, Ordering::AcqRel, Ordering::Acquire);
-        Ok(position.min(to))
+        Ok(())
     }
 
     /// Finds out up to where the files have the keys of this log, and removes entries that do not belong to it.

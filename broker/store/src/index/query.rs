@@ -1,6 +1,8 @@
 //! Finds messages by a key.
 
+use super::Index;
 use super::layout::{Entry, key_hash, keys};
+use super::unindexed::FoundUnindexed;
 use crate::disk::At;
 use crate::{LogSlice, Store, StoreError};
 use proto::Offset;
@@ -22,30 +24,38 @@ const CLOCK_SKEW: i64 = 10_000;
 pub struct FoundByKey {
     /// In the order of the log.
     pub messages: Vec<LogSlice>,
-    /// Where the last record begins whose keys are in the index.
+    /// Where the last record begins whose keys are in the index files.
     pub last_offset: Offset,
     /// When that record was stored, in milliseconds since 1970.
     pub last_timestamp: i64,
-    /// Bytes of the log from that record on. There are many while the index is being built.
-    pub unindexed_bytes: Offset,
+    /// Bytes of the log that the search has left out, because the index is being built.
+    pub unsearched_bytes: Offset,
     /// Whether the search has ended at its limit of work. Older messages may have the key.
     pub is_incomplete: bool,
+}
+
+impl FoundByKey {
+    /// Says why newer messages may have the key, if they may.
+    pub fn why_behind(&self) -> Option<String> {
+        let lacks = self.unsearched_bytes.unsigned_abs().div_ceil(1 << 20);
+        (lacks > 0).then(|| format!("the index is being built, and lacks {lacks} MiB of the log: ask again"))
+    }
 }
 
 /// What a query asks for.
 struct Question<'a> {
     topic: &'a str,
     key: &'a str,
+    max_messages: usize,
+    max_bytes: usize,
     /// Store times in milliseconds since 1970.
     times: RangeInclusive<i64>,
-    /// Records from here on are not visible.
-    limit: Offset,
 }
 
 impl Store {
-    /// The newest messages of a topic that have this unique key, or this word in KEYS. At most `max_messages` and
-    /// `max_bytes`, but at least one. `times` are store times in milliseconds since 1970. It waits briefly for the
-    /// keys of new messages. Fails if the disk cannot read the index or a message.
+    /// The newest confirmed messages of a topic that have this unique key, or this word in KEYS. At most `max_messages`
+    /// and `max_bytes`, but at least one. `times` are store times in milliseconds since 1970. Fails if the disk cannot
+    /// read the index or a message.
     pub fn query(
         &self,
         topic: &str,
@@ -54,69 +64,72 @@ impl Store {
         max_bytes: usize,
         times: RangeInclusive<i64>,
     ) -> Result<FoundByKey, StoreError> {
-        self.wait_indexed();
-        self.query_indexed(topic, key, max_messages, max_bytes, times)
-    }
-
-    /// Like [`Store::query`], without the wait. Under load each wait costs a round of the index thread, so several
-    /// queries share one [`Store::wait_indexed`].
-    pub fn query_indexed(
-        &self,
-        topic: &str,
-        key: &str,
-        max_messages: usize,
-        max_bytes: usize,
-        times: RangeInclusive<i64>,
-    ) -> Result<FoundByKey, StoreError> {
         let Some(index) = &self.index else { return Ok(FoundByKey::default()) };
-        let files = index.files.load();
-        let last = files.last().map(|it| it.header());
-        let (begin, end) = (times.start().saturating_sub(CLOCK_SKEW), times.end().saturating_add(CLOCK_SKEW));
-        let question = Question { topic, key, times, limit: self.dispatched_offset() };
-        let (mut found, mut bytes, mut failed) = (BTreeMap::new(), 0, None);
-        let mut steps = if max_messages > 0 { MOST_STEPS } else { 0 };
-        // A message may have thousands of keys with one hash.
-        let (mut previous, mut examined) = (None, 0);
-        for file in files.iter().rev() {
-            let header = file.header();
-            let mut take = |entry: &Entry| {
-                let time = header.begin_timestamp.saturating_add(i64::from(entry.seconds) * 1000);
-                let is_repeated = previous.replace(entry.offset) == Some(entry.offset);
-                if time > end || is_repeated || found.contains_key(&entry.offset) {
-                    return ControlFlow::Continue(());
-                }
-                // The entry's time is up to a second too early.
-                if time.saturating_add(1000) < begin || examined > MOST_EXAMINED {
-                    return ControlFlow::Break(());
-                }
-                match self.answers(&question, entry.offset, &mut examined) {
-                    Ok(Some(record)) if found.is_empty() || bytes + record.len <= max_bytes => {
-                        bytes += record.len;
-                        found.insert(entry.offset, record);
-                        if found.len() < max_messages { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-                    }
-                    Ok(Some(_)) => ControlFlow::Break(()),
-                    Ok(None) => ControlFlow::Continue(()),
-                    Err(error) => {
-                        failed = Some(error);
-                        ControlFlow::Break(())
-                    }
-                }
-            };
-            let is_newer = header.begin_timestamp > end;
-            if !is_newer && file.find(key_hash(topic, key), &mut steps, &mut take).at(&file.path, "read")?.is_break() {
-                break;
+        let question = Question { topic, key, max_messages, max_bytes, times };
+        loop {
+            let unindexed = self.find_unindexed(index, key_hash(topic, key));
+            let found = self.search(index, &question, &unindexed);
+            if index.generation() == unindexed.generation {
+                return found;
             }
         }
-        let last_offset = last.map_or(0, |it| it.end_offset);
+    }
+
+    /// From the newest key to the oldest.
+    fn search(
+        &self,
+        index: &Index,
+        question: &Question<'_>,
+        unindexed: &FoundUnindexed,
+    ) -> Result<FoundByKey, StoreError> {
+        let Question { topic, key, max_messages, max_bytes, ref times } = *question;
+        let (files, hash) = (index.files.load(), key_hash(topic, key));
+        let (begin, end) = (times.start().saturating_sub(CLOCK_SKEW), times.end().saturating_add(CLOCK_SKEW));
+        let (mut found, mut bytes, mut failed) = (BTreeMap::new(), 0, None);
+        let mut steps = MOST_STEPS;
+        // A message may have thousands of keys with one hash.
+        let (mut previous, mut examined) = (None, 0);
+        let mut take = |offset: Offset, time: i64| {
+            let is_repeated = previous.replace(offset) == Some(offset);
+            if time > end || offset >= unindexed.limit || is_repeated || found.contains_key(&offset) {
+                return ControlFlow::Continue(());
+            }
+            // An entry's time is up to a second too early.
+            if time.saturating_add(1000) < begin || examined > MOST_EXAMINED {
+                return ControlFlow::Break(());
+            }
+            match self.answers(question, offset, &mut examined) {
+                Ok(Some(record)) if found.is_empty() || bytes + record.len <= max_bytes => {
+                    bytes += record.len;
+                    found.insert(offset, record);
+                    if found.len() < max_messages { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                }
+                Ok(Some(_)) => ControlFlow::Break(()),
+                Ok(None) => ControlFlow::Continue(()),
+                Err(error) => {
+                    failed = Some(error);
+                    ControlFlow::Break(())
+                }
+            }
+        };
+        if max_messages > 0 && unindexed.keys.iter().try_for_each(|it| take(it.offset, it.timestamp)).is_continue() {
+            for file in files.iter().rev() {
+                let began = file.header().begin_timestamp;
+                let mut take = |it: &Entry| take(it.offset, began.saturating_add(i64::from(it.seconds) * 1000));
+                if began <= end && file.find(hash, &mut steps, &mut take).at(&file.path, "read")?.is_break() {
+                    break;
+                }
+            }
+        }
+        let last = files.last().map(|it| it.header());
         match failed {
             Some(error) => Err(error),
             None => Ok(FoundByKey {
                 messages: found.into_values().collect(),
-                last_offset,
-                is_incomplete: (max_messages > 0 && steps == 0) || examined > MOST_EXAMINED,
-                unindexed_bytes: (self.confirm_offset() - last_offset.max(self.log.min())).max(0),
+                last_offset: last.map_or(0, |it| it.end_offset),
                 last_timestamp: last.map_or(0, |it| it.end_timestamp),
+                unsearched_bytes: unindexed.unsearched_bytes,
+                is_incomplete: steps == 0 || examined > MOST_EXAMINED,
             }),
         }
     }
@@ -129,9 +142,6 @@ impl Store {
         offset: Offset,
         examined: &mut usize,
     ) -> Result<Option<LogSlice>, StoreError> {
-        if offset >= question.limit {
-            return Ok(None);
-        }
         let is_asked_for = |slice: &LogSlice| {
             Record::decode(slice).is_ok_and(|record| {
                 *examined += record.properties.len();

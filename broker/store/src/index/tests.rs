@@ -4,7 +4,7 @@ use super::file::IndexFile;
 use super::layout::{Header, Key, key_hash};
 use super::*;
 use crate::disk::NoObserver;
-use crate::tests::{config, master, master_by_hand, message, wait};
+use crate::tests::{config, master, master_by_hand, message, replicated, wait};
 use crate::{BackgroundTask, DiskAccess, DiskObserver, Store, StoreConfig};
 use proto::Epoch;
 use proto::message::Record;
@@ -133,9 +133,20 @@ fn index_files(root: &Path) -> usize {
     std::fs::read_dir(root.join("index")).unwrap().count()
 }
 
-fn work(store: &Store) {
+fn wait_indexed(store: &Store) {
+    wait("the files have all keys", || store.indexed_offset() == store.max_offset());
+}
+
+fn try_work(store: &Store) {
     store.run_task(BackgroundTask::Dispatch);
     store.run_task(BackgroundTask::Index);
+}
+
+/// Afterwards a query finds only what the files have.
+#[track_caller]
+fn work(store: &Store) {
+    try_work(store);
+    assert_eq!(store.indexed_offset(), store.max_offset());
 }
 
 #[test]
@@ -143,7 +154,7 @@ fn messages_are_found_by_each_key_also_after_a_restart_and_without_the_folder() 
     let dir = tempfile::tempdir().unwrap();
     let mut store = master(config(dir.path()));
     append(&store, 0..50);
-    wait("the last message is found", || query(&store, "u49", 1) == [49]);
+    wait_indexed(&store);
     assert_finds(&store, 0..50);
     assert_eq!(query(&store, "odd", 3), [45, 47, 49], "the newest");
     assert!(query(&store, "none", 9).is_empty() && query(&store, "u1", 0).is_empty());
@@ -158,24 +169,102 @@ fn messages_are_found_by_each_key_also_after_a_restart_and_without_the_folder() 
             std::fs::remove_dir_all(dir.path().join("index")).unwrap();
         }
         store = Store::open(config(dir.path())).unwrap().0;
-        wait("the last message is found", || query(&store, "u49", 1) == [49]);
+        wait_indexed(&store);
         assert_finds(&store, 0..50);
     }
 }
 
 #[test]
-fn a_message_is_found_right_after_its_append() {
+fn a_query_finds_confirmed_messages_while_the_index_thread_stands_still() {
     let dir = tempfile::tempdir().unwrap();
-    let store = master(config(dir.path()));
+    let store = master_by_hand(config(dir.path()), Arc::new(NoObserver));
+    append(&store, 0..10);
+    work(&store);
+    let index = store.index.as_ref().unwrap();
+    let syncing = index.builder.lock();
+    append(&store, 10..20);
+    store.run_task(BackgroundTask::Dispatch);
+    assert_finds(&store, 0..20);
+    append(&store, 20..30);
+    assert!(store.dispatched_offset() < store.confirm_offset());
+    assert_finds(&store, 0..30);
+    assert_eq!(query(&store, "odd", 3), [25, 27, 29], "the newest");
+    drop(syncing);
+    work(&store);
+    assert_finds(&store, 0..30);
+}
+
+#[test]
+fn a_query_finds_a_message_as_soon_as_all_of_it_is_confirmed() {
+    for is_reopened in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut store = master_by_hand(replicated(dir.path()), Arc::new(NoObserver));
+        append(&store, 0..1);
+        let first_end = store.max_offset();
+        append(&store, 1..2);
+        if is_reopened {
+            drop(store);
+            store = master_by_hand(replicated(dir.path()), Arc::new(NoObserver));
+        }
+        for confirmed in 0..=store.max_offset() {
+            store.set_confirm_offset(confirmed);
+            let is_found = |key| {
+                let found = store.query("T", key, 1, 1, 0..=i64::MAX).unwrap();
+                assert_eq!(found.why_behind(), None);
+                !found.messages.is_empty()
+            };
+            let wanted = [confirmed >= first_end, confirmed == store.max_offset()];
+            assert_eq!([is_found("u0"), is_found("u1")], wanted, "{confirmed} confirmed");
+        }
+    }
+}
+
+#[test]
+fn an_empty_log_that_begins_late_lacks_no_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master_by_hand(replicated(dir.path()), Arc::new(NoObserver));
+    store.close_writes("another replica is master");
+    store.start_at(1 << 30).unwrap();
+    assert_eq!(store.query("T", "u0", 1, 1, 0..=i64::MAX).unwrap().why_behind(), None);
+}
+
+#[test]
+fn a_query_follows_a_cut_before_the_index_thread_does() {
+    for (indexed, kept) in [(0, 7), (20, 7), (20, 25)] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = master_by_hand(config(dir.path()), Arc::new(NoObserver));
+        append(&store, 0..indexed);
+        work(&store);
+        append(&store, indexed..40);
+        let to = position(&store, kept);
+        assert_finds(&store, 0..40);
+        store.close_writes("deposed");
+        store.truncate(to, Epoch(1)).unwrap();
+        store.seal_tail().unwrap();
+        store.open_writes(Epoch(2));
+        append(&store, 100..140);
+        let even = Vec::from_iter((0..kept).chain(100..140).filter(|it| it.is_multiple_of(2)));
+        assert_eq!(query(&store, "even", 1000), even, "{indexed} indexed, {kept} kept");
+    }
+}
+
+#[test]
+fn a_query_says_when_it_leaves_too_many_keys_to_the_index_thread() {
+    let dir = tempfile::tempdir().unwrap();
+    let sizes = Some(IndexSize { slots: 1 << 10, entries: 1 << 21 });
+    let large = StoreConfig { index: sizes, commit_log_file_size: 8 << 20, ..config(dir.path()) };
+    let store = master_by_hand(large, Arc::new(NoObserver));
+    let mut many = message("T", 0, "body");
+    many.properties = format!("KEYS\u{1}{}\u{2}", "k ".repeat(16_000));
+    for _ in 0..110 {
+        store.append(std::slice::from_ref(&many)).unwrap();
+    }
     append(&store, 0..1);
-    wait("the index thread runs", || query(&store, "u0", 1) == [0]);
-    let is_found = |i: &usize| {
-        append(&store, *i..*i + 1);
-        query(&store, &format!("u{i}"), 1) == [*i]
-    };
-    // On a busy machine the thread may miss a query's deadline.
-    let found = (1..=10).filter(is_found).count();
-    assert!(found >= 8, "{found} of 10");
+    let found = store.query("T", "u0", 1, 1, 0..=i64::MAX).unwrap();
+    assert!(found.messages.is_empty() && found.why_behind().is_some());
+    work(&store);
+    let found = store.query("T", "u0", 1, 1, 0..=i64::MAX).unwrap();
+    assert_eq!((found.messages.len(), found.why_behind()), (1, None));
 }
 
 #[test]
@@ -191,11 +280,12 @@ fn a_process_may_die_at_any_write_of_the_index() {
         let (dir, disk) = (tempfile::tempdir().unwrap(), IndexDisk::with(writes));
         let store = master_by_hand(config(dir.path()), disk.clone());
         append(&store, 0..10);
-        work(&store);
+        try_work(&store);
         append(&store, 10..30);
-        work(&store);
-        // A full disk does not hold consumers up, and the index goes on when there is room.
+        try_work(&store);
+        // A full disk holds up neither consumers nor queries, and the index goes on when there is room.
         assert_eq!(store.dispatched_offset(), store.max_offset());
+        assert_finds(&store, 0..30);
         if writes % 2 == 0 {
             disk.left.store(i64::MAX, std::sync::atomic::Ordering::Release);
             work(&store);
@@ -292,7 +382,7 @@ fn files_expire_with_the_log_and_other_sizes_are_built_again() {
     let off = StoreConfig { index: None, ..config(tempfile::tempdir().unwrap().path()) };
     let store = master_by_hand(off, Arc::new(NoObserver));
     append(&store, 0..1);
-    work(&store);
+    try_work(&store);
     assert!(query(&store, "u0", 9).is_empty());
 }
 

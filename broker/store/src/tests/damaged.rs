@@ -83,7 +83,8 @@ fn an_index_that_is_built_anew_has_the_messages_behind_a_damaged_header() {
     std::fs::remove_dir_all(dir.path().join("index")).unwrap();
     let store = master(config(dir.path()));
     let is_found = |key| !store.query("T", key, 1, 1 << 20, 0..=i64::MAX).unwrap().messages.is_empty();
-    wait("both intact messages are found", || is_found("k0") && is_found("k2"));
+    wait("the index is built", || store.indexed_offset() == store.max_offset());
+    assert!(is_found("k0") && is_found("k2"));
 }
 
 /// The lost message leaves a gap in its queue. The whole log may have terabytes.

@@ -1,7 +1,7 @@
 //! The locks and positions of `sync`, for tests. They are the real ones, but inside [`explore`] shuttle's scheduler may
 //! switch to another of its threads before each use. Outside it they do nothing more.
 
-use parking_lot::lock_api::{self, RawMutex, RawMutexTimed, RawRwLock};
+use parking_lot::lock_api::{self, RawMutex, RawRwLock};
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -81,20 +81,6 @@ unsafe impl<R: RawMutex> RawMutex for Switching<R> {
 
     fn is_locked(&self) -> bool {
         self.0.is_locked()
-    }
-}
-
-// SAFETY: as above.
-unsafe impl<R: RawMutexTimed> RawMutexTimed for Switching<R> {
-    type Duration = R::Duration;
-    type Instant = R::Instant;
-
-    fn try_lock_for(&self, timeout: R::Duration) -> Option<R::Guard> {
-        self.0.try_lock_for(timeout)
-    }
-
-    fn try_lock_until(&self, deadline: R::Instant) -> Option<R::Guard> {
-        self.0.try_lock_until(deadline)
     }
 }
 
