@@ -484,7 +484,7 @@
     - file: broker/messaging/src/waiting/transactions.rs
       sound: 'open.asked(due.half_offset, policy, wall_ms())'
       after: 'Ok(true) =>'
-      faulty: 'drop((open.answered(due.half_offset), open.asked(due.half_offset, policy, wall_ms())))'
+      faulty: '{ open.answered(due.half_offset); open.asked(due.half_offset, policy, wall_ms()) }'
 
 - name: CutDeliveryEndsTimer
   what: a master that is elected again skips a timer whose delivery it has cut
