@@ -70,20 +70,6 @@ fn a_master_that_is_only_not_heard_for_a_moment_is_not_replaced() {
 }
 
 #[test]
-fn a_host_that_answers_no_probe_is_not_taken_for_dead() {
-    let trace = "3000 ms: break controllers and a.master; 3000.2 ms: cut a.master > controllers for 1400 ms";
-    let (_, without) = compare_under(2, trace, Mutant::TakesUnreachableForDead);
-    assert!(broken(&without).contains(&"S6"), "{:?}", broken(&without));
-}
-
-#[test]
-fn a_switchover_waits_for_a_target_that_is_behind() {
-    let trace = "relaxed; 2900 ms: cut a.master > a for 500 ms; 3000 ms: switch a";
-    let (_, without) = compare(trace, Mutant::DrainsWithoutWaiting);
-    assert!(broken(&without).contains(&"S10"), "{:?}", broken(&without));
-}
-
-#[test]
 fn data_after_an_election_the_tail_that_nobody_confirmed_is_cut() {
     let (_, without) = compare("3000 ms: cut a.master <> servers for 4000 ms", Mutant::SkipsCuts);
     // The slave's history already says that the new master wrote these bytes. Readers would see them next (S3).
@@ -96,24 +82,6 @@ fn a_former_member_lacks_nothing_because_its_master_has_acknowledged_nothing_alo
     let (_, without) = compare_under(1, trace, Mutant::AcksBelowMinimum);
     // A run ends at its first loss, which is that of a message or of a change to the tables.
     assert!(matches!(broken(&without)[..], ["S3" | "S13"]), "{:?}", broken(&without));
-}
-
-#[test]
-fn a_member_that_has_lost_messages_is_not_elected_although_no_other_is_heard() {
-    let power = "3000 ms: kill a.slave for 3000 ms; 3001 ms: power off a.master for 100 ms keeping 0 %";
-    let backup = "3000 ms: restore a.master after 3000 ms; 4500 ms: switch a
-        5500 ms: cut a.slave <> controllers for 5000 ms";
-    for (faults, mutant) in [(power, Mutant::HidesHostRestart), (backup, Mutant::HidesOlderStore)] {
-        let (_, without) = compare_under(2, &format!("pair; {faults}"), mutant);
-        assert!(broken(&without).iter().any(|rule| ["S3", "S7", "S13"].contains(rule)), "{mutant:?}");
-    }
-}
-
-#[test]
-fn a_log_that_has_lost_its_tail_forgets_the_epoch_that_began_there() {
-    let trace = "pair; 3000 ms: switch a; 3100 ms: power off a.slave for 100 ms keeping 0 %";
-    let (_, without) = compare(trace, Mutant::KeepsEpochsBeyondTheEnd);
-    assert!(broken(&without).contains(&"S9"), "{:?}", broken(&without));
 }
 
 /// Each fault is over before a timeout could end.
@@ -299,7 +267,7 @@ fn after_a_master_of_rocketmqs_one_of_ours_promises_anew() {
 
 /// Schedules that reveal rare planted bugs. Each breaks the named rule under some seed with the bug. The same run
 /// without the bug breaks none.
-const RARE: [(Mutant, &str, &str); 18] = [
+const RARE: [(Mutant, &str, &str); 23] = [
     (
         Mutant::TakesClosedLeaderForDead,
         "S5",
@@ -333,6 +301,28 @@ const RARE: [(Mutant, &str, &str); 18] = [
     ),
     (Mutant::GrantsLeasesWithoutRaftLease, "S5", "3000 ms: pause leader for 1200 ms"),
     (Mutant::GrantsLeasesWhileSwitching, "S10", "3000 ms: cut a.slave > a.master for 900 ms; 3005 ms: switch a"),
+    (Mutant::DrainsWithoutWaiting, "S10", "relaxed; 2900 ms: cut a.master > a for 500 ms; 3000 ms: switch a"),
+    (
+        Mutant::TakesUnreachableForDead,
+        "S6",
+        "3000 ms: break controllers and a.master; 3000.2 ms: cut a.master > controllers for 1400 ms",
+    ),
+    (
+        Mutant::HidesHostRestart,
+        "S3",
+        "pair; 3000 ms: kill a.slave for 3000 ms; 3001 ms: power off a.master for 100 ms keeping 0 %",
+    ),
+    (
+        Mutant::HidesOlderStore,
+        "S13",
+        "pair; 3000 ms: restore a.master after 3000 ms; 4500 ms: switch a
+         5500 ms: cut a.slave <> controllers for 5000 ms",
+    ),
+    (
+        Mutant::KeepsEpochsBeyondTheEnd,
+        "S9",
+        "pair; 3000 ms: switch a; 3100 ms: power off a.slave for 100 ms keeping 0 %",
+    ),
     (
         Mutant::BeginsLostSetsAnew,
         "S1",
