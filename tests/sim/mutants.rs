@@ -153,7 +153,10 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::BelievesLateNotices, "S2", "a late notification of an older epoch is believed"),
     sampled(Mutant::CountsUnflushed, "S11", "with synchronous flush, bytes count before they are on disk"),
     sampled(Mutant::ElectsAnyone, "S7", "a replica outside the set is elected"),
+    planted(Mutant::HidesHostRestart, "S7", "a replica whose host lost its memory does not say so"),
     planted(Mutant::KeepsIdentityOfLostDisk, "S7", "a replica whose disk was exchanged keeps its id"),
+    planted(Mutant::HidesOlderStore, "S7", "a store from a backup does not name its processes"),
+    planted(Mutant::KeepsEpochsBeyondTheEnd, "S9", "a log that lost its tail keeps the epochs that began in it"),
     planted(Mutant::KeepsTornTail, "S9", "an epoch begins in the middle of a message"),
     sampled(Mutant::SkipsCuts, "S9", "a diverged tail is kept"),
     planted(Mutant::CutsEverything, "S9, rmq#6665", "the whole log is cut instead of the tail"),
@@ -169,14 +172,18 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::NewLeaderDoesNotWait, "S5", "a new controller leader does not wait for leases to end"),
     sampled(Mutant::ExpiresBeforeTheLease, "S5", "a master is replaced before its lease has ended"),
     planted(Mutant::OverlooksFrozenClock, "S5", "a lease outlives a pause of the machine and its monotonic clock"),
+    planted(Mutant::TakesUnreachableForDead, "S6", "an unreachable host is taken for a refusing one"),
     planted(Mutant::RemembersEveryLeaver, "S7", "whoever leaves the set stays eligible"),
     sampled(Mutant::StopsWithoutControllers, "S8", "a master without controllers takes no messages"),
     planted(Mutant::CutsToItsConfirmOffset, "S9, KIP-101", "a slave cuts to what it knows to be confirmed"),
+    planted(Mutant::TrustsLeaseWhileDraining, "S10", "a drained master soon goes on, and trusts its lease"),
     sampled(Mutant::GrantsLeasesWhileSwitching, "S10", "a controller grants leases while it moves mastership"),
+    planted(Mutant::DrainsWithoutWaiting, "S10", "mastership is moved before the target has everything"),
     sampled(Mutant::AcknowledgesTopicsAlone, "S13, rmq#9804", "a topic is acknowledged before the members have it"),
     sampled(Mutant::GivesUpTooSoon, "S6, rmq#4800", "a controller waits for half of a master's timeout"),
     planted(Mutant::ShowsUnconfirmed, "S3, rmq#6618", "consumers are shown what is not confirmed"),
     planted(Mutant::HidesDeletedTopics, "S13", "a slave does not hear that a topic was deleted"),
+    planted(Mutant::ExpiresUncopiedFiles, "S14", "a master deletes expired files that a slave has yet to copy"),
     sampled(Mutant::CountsDelaysTooSoon, "delay", "a delayed message counts as delivered when it is stored"),
     planted(Mutant::ForgetsQueueOfDelayed, "delay", "a delayed message loses the number of its queue on its way"),
     planted(Mutant::TakesLostForNotAppended, "forward", "a forwarded send without an answer is sent again at once"),
@@ -196,6 +203,7 @@ pub const ALL: &[Planted] = &[
     planted(Mutant::HidesFailedPuts, "archive", "an upload that has failed counts as done"),
     planted(Mutant::WritesNoChecksums, "damage", "only the body of a record has a checksum"),
     planted(Mutant::TakesJavaSlavesForWhole, "S3", "a slave of RocketMQ's has everything as soon as it connects"),
+    planted(Mutant::PromisesNothingToJava, "S2", "a slave does not keep its promise to a master of RocketMQ's on disk"),
 ];
 
 /// Bugs that random schedules rarely reveal. Most are bugs of slaves under a master of RocketMQ's. `scenarios.rs` has a
@@ -209,24 +217,8 @@ pub const TOLD: &[Mutant] = &[
     Mutant::TakesJavaForBaton,
     // The slave sends nothing before the first byte has come. RocketMQ's master sends nothing to a silent slave.
     Mutant::AwaitsBytesUnderJava,
-    // The slave does not keep its promise on disk.
-    Mutant::PromisesNothingToJava,
     // An elected master has no room to begin its epoch, and does not say so.
     Mutant::HidesThatItCannotLead,
-    // A replica whose host has lost its memory does not say so.
-    Mutant::HidesHostRestart,
-    // A store from a backup does not name its processes.
-    Mutant::HidesOlderStore,
-    // A log that has lost its tail keeps the epochs that began in it.
-    Mutant::KeepsEpochsBeyondTheEnd,
-    // An unreachable host is taken for a refusing one.
-    Mutant::TakesUnreachableForDead,
-    // A drained master soon goes on, and trusts its lease.
-    Mutant::TrustsLeaseWhileDraining,
-    // Mastership is moved before the target has everything.
-    Mutant::DrainsWithoutWaiting,
-    // A master deletes expired files that a slave has yet to copy.
-    Mutant::ExpiresUncopiedFiles,
     // New controllers take a set that has a history for a new one.
     Mutant::BeginsLostSetsAnew,
     // An operator's choice replaces a relaxed master that still has its lease.
