@@ -47,6 +47,22 @@ fn raw_strings(text: &str) -> BTreeSet<usize> {
     raw
 }
 
+/// `cargo package` takes only a crate's folder, and follows its links.
+#[test]
+fn a_published_crate_includes_no_file_from_outside_its_folder() {
+    let mut findings = Vec::new();
+    for path in files(root(), ".rs") {
+        let manifests = path.ancestors().skip(1).map(|it| it.join("Cargo.toml"));
+        let (depth, manifest) = manifests.enumerate().find(|it| it.1.exists()).expect("the workspace has a manifest");
+        let outside = "../".repeat(depth + 1);
+        let is_including = |name: &&str| read(&path).contains(&format!("{name}!(\"{outside}"));
+        if ["include_str", "include_bytes"].iter().any(is_including) && !read(&manifest).contains("\npublish") {
+            findings.push(format!("{}: includes a file from outside its crate: link it into the crate", name(&path)));
+        }
+    }
+    assert_none(findings);
+}
+
 #[test]
 fn nothing_is_left_to_be_done() {
     // Each mark is written in two parts, so that this file does not contain it.

@@ -17,9 +17,9 @@ use std::process::Command;
 /// Says which cluster the folder belongs to. It is written first, so that an interrupted set-up goes on.
 const TOKEN: &str = "token";
 const PACKAGED: [&str; 3] = [
-    include_str!("../../../dist/deb/namesrv.conf"),
-    include_str!("../../../dist/deb/broker.conf"),
-    include_str!("../../../dist/deb/proxy.conf"),
+    include_str!("../../deb/namesrv.conf"),
+    include_str!("../../deb/broker.conf"),
+    include_str!("../../deb/proxy.conf"),
 ];
 
 const MOVE_DATA: &str =
