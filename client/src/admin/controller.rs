@@ -43,38 +43,36 @@ impl Admin {
     /// it may not be reachable from this host.
     ///
     /// # Errors
-    /// [`AdminError::NoLeader`] if none knows a leader, [`AdminError::LeaderOutOfReach`] if they name one that does not
-    /// answer, or why the last of them did not answer.
+    /// [`AdminError::NoLeader`] if none knows a leader, [`AdminError::LeaderOutOfReach`] if they name another one that
+    /// does not answer, or why their leader or the last of them did not answer.
     pub async fn controller_leader(&self, controllers: &str) -> Result<String> {
         let given = crate::nameservers(controllers);
         let ask = async |address: &String| (address.clone(), self.controller_metadata(address).await);
         let mut answers: FuturesUnordered<_> = given.iter().map(ask).collect();
-        let (mut named, mut failed, mut has_answer) = (None, None, false);
+        let (mut named, mut failures) = (None, Vec::new());
         while let Some((address, answer)) = answers.next().await {
             match answer {
+                // The others need not answer any more: one of them may be frozen.
                 Ok(it) if it.is_leader => return Ok(address),
-                Ok(it) => {
-                    has_answer = true;
-                    named = it.controller_leader_address.filter(|it| !it.is_empty()).or(named);
-                }
-                Err(e) => failed = Some(e),
-            }
-            // The others need not answer any more: one of them may be frozen.
-            if let Some(leader) = named.take_if(|it| given.contains(it)) {
-                return Ok(leader);
+                Ok(it) => named = it.controller_leader_address.filter(|it| !it.is_empty()).or(named),
+                Err(e) => failures.push((address, e)),
             }
         }
-        match (named, failed) {
-            (Some(leader), _) => self.reached(controllers, leader).await,
-            (None, Some(error)) if !has_answer => Err(error),
-            (None, _) => Err(AdminError::NoLeader { addresses: controllers.to_owned() }),
-        }
+        // Only the leader's own word counts, because followers may name one that has restarted.
+        let failure = match named {
+            Some(leader) if !given.contains(&leader) => return self.reached(controllers, leader).await,
+            Some(leader) => failures.into_iter().find(|it| it.0 == leader),
+            None if failures.len() == given.len() => failures.pop(),
+            None => None,
+        };
+        Err(failure.map_or_else(|| AdminError::NoLeader { addresses: controllers.to_owned() }, |it| it.1))
     }
 
-    /// Returns the leader's own address if it answers there.
+    /// Returns the leader's own address if it answers there, and still leads.
     async fn reached(&self, controllers: &str, leader: String) -> Result<String> {
         match self.controller_metadata(&leader).await {
-            Ok(_) => Ok(leader),
+            Ok(it) if it.is_leader => Ok(leader),
+            Ok(_) => Err(AdminError::NoLeader { addresses: controllers.to_owned() }),
             Err(e) => {
                 let (addresses, why) = (controllers.to_owned(), e.to_string());
                 Err(AdminError::LeaderOutOfReach { addresses, leader, why })

@@ -63,6 +63,20 @@ async fn the_leader_is_found_through_any_controller() {
 }
 
 #[tokio::test]
+async fn a_leader_that_has_restarted_is_none_although_its_follower_names_it() {
+    let restarted = controller("", false).await;
+    let follower = controller(&restarted.address, false).await;
+    for list in [follower.address.clone(), format!("{};{}", follower.address, restarted.address)] {
+        let error = admin(vec![]).controller_leader(&list).await.unwrap_err();
+        assert!(matches!(error, AdminError::NoLeader { .. }), "{error}");
+    }
+    let gone = refusing_address();
+    let follower = controller(&gone, false).await;
+    let error = admin(vec![]).controller_leader(&format!("{};{gone}", follower.address)).await.unwrap_err();
+    assert_eq!(error.to_string(), format!("{gone}: connection refused"));
+}
+
+#[tokio::test]
 async fn a_leader_whose_own_address_is_out_of_reach_is_used_by_the_one_that_was_given() {
     let inside = refusing_address();
     let (leader, follower) = (controller(&inside, true).await, controller(&inside, false).await);
