@@ -258,8 +258,10 @@ impl Store {
         let dir = &self.log.dir;
         self.log.allocator.discard().at(dir, "remove the file made ahead")?;
         self.check_usable()?;
-        // The dispatch thread may have gone on since the last checkpoint. And recovery may have cut a queue that has
-        // not grown since. The next start looks at no queue, so the cut must not be undone by a power failure.
+        // After a clean stop RocketMQ's broker dispatches only new messages, so its consumers would miss these.
+        self.run_task(BackgroundTask::Dispatch);
+        // Dispatch may have gone on since the last checkpoint. And recovery may have cut a queue that has not grown
+        // since. The next start looks at no queue, so the cut must not be undone by a power failure.
         self.save_checkpoint()?;
         self.sync_queues(&self.queues.all())?;
         self.note_queues();

@@ -612,6 +612,14 @@
       sound: known.generation != generation
       faulty: 'false'
 
+- name: StopLeavesMessagesUndispatched
+  what: RocketMQ's broker takes a cleanly stopped store over, and its consumers miss the last messages
+  test: tests::restarting::a_clean_stop_leaves_each_acknowledged_message_in_its_queue_and_in_the_index
+  edits:
+    - file: broker/store/src/store.rs
+      sound: self.run_task(BackgroundTask::Dispatch)
+      faulty: '()'
+
 - name: LinkedTopicIsOverlooked
   what: each start builds all queues anew if a topic's folder is a link
   test: tests::restarting::a_start_finds_the_queues_of_a_topic_whose_folder_is_a_link

@@ -73,6 +73,18 @@ fn a_start_finds_the_queues_of_a_topic_whose_folder_is_a_link() {
 
 /// A slave hears late that a topic was deleted, and builds the queue of the new topic again. The checkpoint says the
 /// same before and after that.
+/// RocketMQ's broker would add neither, if it took the store over.
+#[test]
+fn a_clean_stop_leaves_each_acknowledged_message_in_its_queue_and_in_the_index() {
+    for flush in [FlushDiskType::AsyncFlush, FlushDiskType::SyncFlush] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = master_by_hand(StoreConfig { flush, ..config(dir.path()) }, Arc::new(crate::disk::NoObserver));
+        let end = store.append(&[message("T", 0, "last")]).unwrap().end;
+        store.shutdown().unwrap();
+        assert_eq!((store.queue_bounds("T", 0), store.indexed_offset()), (Some((0, 1)), end), "{flush:?}");
+    }
+}
+
 #[test]
 fn a_clean_stop_syncs_a_queue_that_a_killed_process_has_built_again() {
     let dir = tempfile::tempdir().unwrap();
