@@ -49,9 +49,10 @@ const LONGEST_FAULT_MS: u64 = 4_000;
 /// A cluster under random faults.
 struct Chaos {
     servers: Servers,
-    cluster: Cluster,
     /// A replica that joins later.
     late: Option<Node>,
+    /// Behind `late`, whose disk has to be unmounted before the cluster's folder is removed.
+    cluster: Cluster,
     /// Below this offset the log has no message that the run checks, so those files may expire.
     old_files: i64,
     /// The topics that were deleted and made anew, with the messages that they must have.
