@@ -9,6 +9,7 @@ use baton_tests::{Cluster, ClusterSpec, TIMEOUT, queries, wait_until};
 use client::{COMMITTING_GROUP, Client, INVISIBLE_MS, POPPING_GROUP, QUEUES, TOPIC};
 use load::{Consumers, Told};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// So many messages wait in the tests without a load.
 const MESSAGES: i64 = 40;
@@ -143,8 +144,12 @@ fn switchovers_fail_no_request_of_a_consumer_and_leave_no_message_invisible() {
     consumers.wait_progress();
     for _ in 0..3 {
         let epoch = cluster.wait_whole().master_epoch;
+        // The slaves then have a pop long before the master can answer it.
+        let disk = cluster.brokers[cluster.wait_master()].interposed();
+        disk.set_disk(Disk::Slow(Duration::from_millis(40)));
         cluster.mqadmin_says(&["switchover", "-b", "broker-a"]);
         cluster.wait_master_after(epoch);
+        disk.set_disk(Disk::Works);
         consumers.wait_progress();
     }
     let told = consumers.stop();

@@ -3,6 +3,7 @@
 use super::retry_transfer::readers::RetryReaders;
 use crate::quotas::copy_budget::CopyBudget;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, RwLock};
 
@@ -15,8 +16,9 @@ pub struct Waiting {
     /// For the copies of popped messages whose invisible time is over.
     pub(super) redeliveries: Mutex<CopyBudget>,
     pub(crate) retry_readers: RetryReaders,
-    /// Read by the deliveries that may have appended messages, and have not recorded that yet.
-    pub(super) deliveries: RwLock<()>,
+    /// Read by the deliveries that may have appended messages, and have not recorded that yet, and by the pops that
+    /// have taken messages and cannot be answered yet.
+    pub(super) deliveries: Arc<RwLock<()>>,
     /// An operator may ask for a cleaning while one is under way.
     pub(super) moving_dead_letters: tokio::sync::Mutex<()>,
 }

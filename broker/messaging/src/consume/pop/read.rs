@@ -12,7 +12,7 @@ use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
 use crate::counters::statistics::QueueRead;
 use crate::packs::read::Most;
 use crate::trace::reads::Reader;
-use crate::waiting::hand_over::LONGEST_HELD;
+use crate::waiting::hand_over::{PopPermit, begin_pop};
 use crate::waiting::pop::pops::{HeldPops, Pops};
 use crate::waiting::pop::queue::{PopOrder, ReadMessages};
 use crate::waiting::pop::table::{GroupQueue, Read};
@@ -60,6 +60,8 @@ pub(super) struct Popped {
     pub(super) other_members: OtherMembers,
     /// Taken, and not in the answer. See [`super::exhausted`].
     pub(super) exhausted: Vec<PoppedMessage>,
+    /// Only while there are messages to answer with.
+    _permit: Option<PopPermit>,
 }
 
 impl Popped {
@@ -161,18 +163,21 @@ impl Pop {
         OtherMembers::of(broker, self.caller.id(), &self.from.group, &self.from.topic, &self.filter)
     }
 
-    /// A share of the pops begins with the retry topics (`popFromRetryProbability`), so that neither kind of message
-    /// waits for the end of the other.
+    /// Messages whose answer fails stay invisible, and lose an attempt. So none is taken while that is likely.
     async fn read_queues(&self, broker: &Arc<Broker>) -> Popped {
-        // Messages whose answer fails stay invisible, and lose an attempt. So none is taken while that is likely.
-        if let Some(released) = broker.replication.held(LONGEST_HELD) {
-            released.await;
-        }
         if let Some(pops) = self.pops()
             && !pops.tables.slaves_respond().await
         {
             return Popped { is_held_up: true, ..Popped::default() };
         }
+        let Some(permit) = begin_pop(broker).await else { return Popped { is_held_up: true, ..Popped::default() } };
+        let popped = self.take_from_queues(broker).await;
+        Popped { _permit: popped.has_messages().then_some(permit), ..popped }
+    }
+
+    /// A share of the pops begins with the retry topics (`popFromRetryProbability`), so that neither kind of message
+    /// waits for the end of the other.
+    async fn take_from_queues(&self, broker: &Arc<Broker>) -> Popped {
         let mut popped = Popped { pop_time: wall_ms(), other_members: self.other_members(broker), ..Popped::default() };
         if self.pops().is_none() {
             return popped;
