@@ -43,7 +43,7 @@ impl Admin {
     /// it may not be reachable from this host.
     ///
     /// # Errors
-    /// [`AdminError::NoLeader`] if none knows a leader, [`AdminError::LeaderOutOfReach`] if they name another one that
+    /// [`AdminError::NoLeader`] if none leads, [`AdminError::LeaderOutOfReach`] if they name another one that
     /// does not answer, or why their leader or the last of them did not answer.
     pub async fn controller_leader(&self, controllers: &str) -> Result<String> {
         let given = crate::nameservers(controllers);

@@ -25,6 +25,8 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const ROUND_KEYS: usize = 100_000;
 /// How often the thread looks whether a round is due, so that appends need not wake it.
 const IDLE: Duration = Duration::from_millis(100);
+/// A stop does not wait for an index that lacks more of the log.
+const STOP_BYTES: Offset = 256 << 20;
 /// Pause after an error, such as a full disk.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -84,10 +86,11 @@ impl Store {
 
     /// Adds the newest keys at a clean stop. RocketMQ's broker would not, if it took the store over.
     pub(crate) fn complete_index(&self) {
-        if let Some(index) = &self.index
-            && !self.may_be_on_disk_only(index.end())
-        {
-            while self.index_once(index) == Ok(Next::GoOn) {}
+        let Some(index) = &self.index else { return };
+        while self.index_once(index) == Ok(Next::GoOn) && self.dispatched_offset() - index.end() <= STOP_BYTES {}
+        if index.end().max(self.log.min()) < self.dispatched_offset() && !self.log.files().is_empty() {
+            let advice = "Baton's next start goes on with it, but RocketMQ's broker would not";
+            warn!(indexed = index.end(), advice, "the index of keys is not complete");
         }
     }
 

@@ -8,7 +8,7 @@
 
 use super::layout::{ENTRY_SIZE, Entry, FIRST, HEADER_SIZE, Header, IndexSize, Key, SLOT_SIZE};
 use crate::disk::Disk;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, RwLock};
 use proto::Offset;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -51,6 +51,8 @@ pub(crate) struct IndexFile {
     disk: Disk,
     /// What readers see. The file's own header is never ahead of its entries either.
     header: Mutex<Header>,
+    /// Searches read this, and entries are cleared only after them. At a blank entry one would miss all older ones.
+    chains: RwLock<()>,
 }
 
 impl IndexFile {
@@ -79,7 +81,8 @@ impl IndexFile {
     }
 
     fn new(path: &Path, size: IndexSize, file: File, header: Header, disk: &Disk) -> IndexFile {
-        IndexFile { path: path.to_owned(), size, file, disk: disk.clone(), header: Mutex::new(header) }
+        let (header, chains) = (Mutex::new(header), RwLock::default());
+        IndexFile { path: path.to_owned(), size, file, disk: disk.clone(), header, chains }
     }
 
     pub fn header(&self) -> Header {
@@ -148,6 +151,7 @@ impl IndexFile {
         steps: &mut u32,
         each: &mut dyn FnMut(&Entry) -> ControlFlow<()>,
     ) -> io::Result<ControlFlow<()>> {
+        let _searching = self.chains.read();
         let mut at = self.newest(hash, self.header().next)?;
         while at >= FIRST {
             if *steps == 0 {
@@ -209,6 +213,8 @@ impl IndexFile {
                 emptied += i32::from(entry.previous == 0 && at < counted);
             }
         }
+        // No new search reaches these entries any more.
+        drop(self.chains.write());
         self.clear(next..end)?;
         Ok(emptied)
     }

@@ -295,6 +295,7 @@ impl Store {
                         self.log.publish_max(max);
                     }
                 })?;
+                self.cut_index(end);
                 self.lower_checkpoint(end, end)?;
             }
             TailStop::Damaged(why) => return Err(self.damaged(end, &why)),
