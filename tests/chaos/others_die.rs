@@ -60,7 +60,8 @@ fn everything_stopped_in_order_ends_cleanly_and_comes_back() {
         assert_eq!(status.code(), Some(0), "{name} after SIGTERM: {status}");
     }
     for broker in &cluster.brokers {
-        assert!(!broker.store().join("abort").exists(), "{} was stopped in order but left its abort file", broker.name);
+        let abort = std::fs::read_to_string(broker.store().join("abort")).ok();
+        assert!(abort.is_none_or(|it| it.starts_with("stopped cleanly")), "{} seems to have crashed", broker.name);
     }
     cluster.launch_all();
     cluster.wait_whole();

@@ -2,7 +2,7 @@
 
 use crate::java_brokers::spec;
 use baton_tests::java::{JAVA_TIMEOUT, Java};
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, logs, queries, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, logs, queries, wait_until, wire};
 
 /// The index of RocketMQ's broker.
 const JAVA: usize = 1;
@@ -50,6 +50,40 @@ fn an_empty_slave_joins_a_java_master_that_had_messages_before_it_had_controller
     cluster.brokers[1].start();
     cluster.wait_whole();
     cluster.assert_one_log();
+}
+
+#[test]
+fn rocketmqs_broker_takes_over_a_stopped_slave_whose_last_messages_are_not_confirmed() {
+    let Some(java) = Java::find() else { return };
+    let mut cluster = Cluster::start(ClusterSpec { controllers: 1, ..spec(3) });
+    cluster.create_topic("orders", 1);
+    let master = cluster.wait_master();
+    let (stopped, absent) = ((master + 1) % 3, (master + 2) % 3);
+    let mut producer = wire::Connection::open(&cluster.brokers[master].address, TIMEOUT).expect("the master listens");
+    assert_eq!(producer.call(queries::send_request("orders", 0, "a"), TIMEOUT).expect("an answer").code, queries::OK);
+    let record_size = queries::log_end(&cluster.brokers[master].address).expect("an answer");
+    // Without controllers the master cannot take the absent slave out of its set.
+    cluster.controllers[0].kill();
+    cluster.brokers[absent].kill();
+    for body in ["b", "c", "d"] {
+        producer.send(queries::send_request("orders", 0, body)).expect("the master reads");
+    }
+    wait_until("the other slave has all messages", TIMEOUT, || {
+        queries::log_end(&cluster.brokers[stopped].address) == Some(4 * record_size)
+    });
+    assert!(cluster.brokers[stopped].stop().success());
+
+    java.takes_over(&mut cluster.brokers[stopped]);
+    cluster.controllers[0].start();
+    [absent, stopped].into_iter().for_each(|it| cluster.brokers[it].start());
+    cluster.switch_to(stopped);
+    let mut bodies = Vec::new();
+    holds_within(TIMEOUT, || {
+        let records = queries::read_queue(&cluster.brokers[stopped].address, "orders", 0).unwrap_or_default();
+        bodies = records.iter().map(|it| String::from_utf8_lossy(&it.body).into_owned()).collect();
+        bodies.last().is_some_and(|it| it == "d")
+    });
+    assert_eq!(bodies, ["a", "b", "c", "d"]);
 }
 
 /// RocketMQ's broker deletes no file in its first minute. So it copies a log whose beginning is deleted already.

@@ -385,7 +385,7 @@ pub struct StoreThreads {
 }
 
 impl StoreThreads {
-    /// Stops the store: flushes everything, writes the checkpoint, and removes the abort file. After an error the next
+    /// Stops the store: flushes everything, writes the checkpoint, and notes the clean stop. After an error the next
     /// start recovers as after a crash.
     pub fn shutdown(&self) -> Result<(), StoreError> {
         self.close_writes("store is shut down");

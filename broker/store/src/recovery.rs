@@ -8,6 +8,7 @@
 //! - from the newest file that RocketMQ's timestamps and the queues confirm, if the checkpoint has no `dispatched`
 //!   inside the log. Then RocketMQ has written the checkpoint, or a part of the log is gone.
 
+pub(crate) mod abort_file;
 pub(crate) mod checkpoint;
 pub(crate) mod host_boot;
 pub(crate) mod log_end;

@@ -21,6 +21,7 @@ use crate::queues::offsets::QueueOffsets;
 use crate::queues::queues_at_stop::{self, QueuesAtStop, StoppedAt};
 use crate::queues::topic_limits::TopicLimitsFile;
 use crate::recent::Recent;
+use crate::recovery::abort_file;
 use crate::recovery::checkpoint::{self, CheckpointFile};
 use crate::recovery::host_boot;
 use crate::recovery::log_folder;
@@ -258,7 +259,7 @@ impl Store {
         let dir = &self.log.dir;
         self.log.allocator.discard().at(dir, "remove the file made ahead")?;
         self.check_usable()?;
-        // After a clean stop RocketMQ's broker dispatches only new messages, so its consumers would miss these.
+        // Otherwise RocketMQ's broker could take the store over only as after a crash.
         self.run_task(BackgroundTask::Dispatch);
         // Dispatch may have gone on since the last checkpoint. And recovery may have cut a queue that has not grown
         // since. The next start looks at no queue, so the cut must not be undone by a power failure.
@@ -268,8 +269,7 @@ impl Store {
         self.complete_index();
         self.index.as_ref().map_or(Ok(()), Index::close)?;
         host_boot::on_clean_stop(&self.config.root, &self.disk)?;
-        let abort = self.config.root.join("abort");
-        self.disk.remove(&abort).at(&abort, "remove")?;
+        abort_file::on_clean_stop(&self.config.root, &self.disk, self.dispatched_offset() >= self.log.max())?;
         self.locks.lock().clear();
         Ok(())
     }
@@ -476,17 +476,7 @@ impl Store {
 /// Notes that the store runs. `known` says how it ended the last time.
 fn note_start(config: &StoreConfig, disk: &Disk, known: &Recovery) -> Result<(), StoreError> {
     let root = &config.root;
-    let abort = root.join("abort");
-    let own = std::process::id().to_string();
-    // Only the existence of the abort file counts. After a crash without a restart of the host it is on disk already.
-    // So do not sync it again: a sync takes long under load. The folder needs one, which is quick if nothing has
-    // changed: a power failure must not bring back what the last process has removed, such as the intent of a cut.
-    let written = if known.unclean && !known.host_restarted {
-        disk.write(&abort, own.as_bytes()).and_then(|()| disk.sync_dir(root))
-    } else {
-        disk.replace(&abort, own.as_bytes())
-    };
-    written.at(&abort, "write")?;
+    abort_file::on_start(root, disk, known)?;
     // If this start fails from here on, it leaves the abort file. By the note here the next start knows that the
     // host has not restarted.
     if !known.host_restarted {

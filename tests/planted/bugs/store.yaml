@@ -284,7 +284,7 @@
   what: a power failure brings back the intent of a cut, and the next start cuts flushed messages (S12)
   test: tests::failing::a_start_after_a_crash_syncs_the_stores_folder
   edits:
-    - file: broker/store/src/store.rs
+    - file: broker/store/src/recovery/abort_file.rs
       sound: 'disk.sync_dir(root)'
       faulty: 'Ok(())'
 
@@ -613,12 +613,20 @@
       faulty: 'false'
 
 - name: StopLeavesMessagesUndispatched
-  what: RocketMQ's broker takes a cleanly stopped store over, and its consumers miss the last messages
+  what: a clean stop leaves the last messages out of queues and index
   test: tests::restarting::a_clean_stop_leaves_each_acknowledged_message_in_its_queue_and_in_the_index
   edits:
     - file: broker/store/src/store.rs
       sound: self.run_task(BackgroundTask::Dispatch)
       faulty: '()'
+
+- name: StopHidesUndispatchedMessages
+  what: RocketMQ's broker takes a stopped slave's store over, and leaves a message out of its queue
+  test: tests::restarting::a_clean_stop_with_unconfirmed_messages_is_a_crash_only_for_rocketmq
+  edits:
+    - file: broker/store/src/store.rs
+      sound: self.dispatched_offset() >= self.log.max()
+      faulty: 'true'
 
 - name: LinkedTopicIsOverlooked
   what: each start builds all queues anew if a topic's folder is a link

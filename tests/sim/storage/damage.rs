@@ -75,7 +75,7 @@ fn flip(rng: &mut Rng, root: &Path, models: &mut [Model]) -> Option<String> {
 pub fn noted_flushed(root: &Path) -> Offset {
     let bytes = fs::read(root.join("checkpoint")).unwrap_or_default();
     let long = |at: usize| bytes.get(at..at + 8).and_then(|it| it.try_into().ok()).map_or(0, i64::from_be_bytes);
-    if long(40) == 0 { 0 } else { long(24) }
+    if long(48) == 0 { 0 } else { long(24) }
 }
 
 /// Changes the files to what a store with this bug would have left.
@@ -105,7 +105,7 @@ fn believe_everything(root: &Path) {
         return;
     }
     let start: i64 = last.file_name().and_then(|it| it.to_str()).and_then(|it| it.parse().ok()).unwrap_or(0);
-    bytes[48..56].copy_from_slice(&(start + FILE_SIZE as i64 / 2).to_be_bytes());
+    bytes[40..48].copy_from_slice(&(start + FILE_SIZE as i64 / 2).to_be_bytes());
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&bytes[..32]);
     hasher.update(&bytes[40..64]);

@@ -1,17 +1,20 @@
-//! The checkpoint file: RocketMQ's five positions, and Baton's behind them.
+//! The checkpoint file: RocketMQ's six positions, and Baton's behind them.
 //!
 //! ```text
 //! offset  0                 8                 16               24                     32               (Java)
 //!         physic_timestamp  logics_timestamp  index_timestamp  master_flushed_offset  confirm_offset
-//! offset  40     48          56       64                                                               (Baton)
-//!         magic  dispatched  entries  crc
-//!         i64    i64         i64      u32 over bytes 0..32 and 40..64
+//! offset  40                                                                                           (Java)
+//!         dispatched
+//! offset  48     56       64                                                                           (Baton)
+//!         magic  entries  crc
+//!         i64    i64      u32 over bytes 0..32 and 40..64
 //! offset  68                 76               84                                                       (Baton)
 //!         checksummed_begin  checksummed_end  crc
 //!         i64                i64              u32 over bytes 0..32, 40..64 and 68..84
 //! ```
 //! Below `dispatched`, where a record begins, log and consume queues are complete and on disk. `entries` is the
-//! [`weighted_sum`] of the queues' ends.
+//! [`weighted_sum`] of the queues' ends. After a crash RocketMQ's broker dispatches from the file with `dispatched`.
+//! Formats 1 to 4 have `magic` before `dispatched`.
 //!
 //! RocketMQ rewrites only its own positions. So a wrong checksum shows that RocketMQ has run since, and recovery goes
 //! by RocketMQ's timestamps. The second checksum shows the same of a program that knows no whole checksums.
@@ -30,7 +33,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 const FILE_SIZE: u64 = 4096;
 const AT_CONFIRM: usize = 32;
-const AT_OURS: usize = 40;
+const AT_VERIFIED: usize = 40;
 const AT_CRC: usize = 64;
 const AT_CHECKSUMMED: usize = 68;
 const AT_SECOND_CRC: usize = 84;
@@ -120,8 +123,8 @@ impl Checkpoint {
             *slot = value.to_be_bytes();
         }
         if let Some(verified) = self.verified {
-            let ours = [MAGIC, verified.dispatched, verified.entries];
-            for (slot, value) in out[AT_OURS..].as_chunks_mut().0.iter_mut().zip(ours) {
+            let ours = [verified.dispatched, MAGIC, verified.entries];
+            for (slot, value) in out[AT_VERIFIED..].as_chunks_mut().0.iter_mut().zip(ours) {
                 *slot = value.to_be_bytes();
             }
             let crc = crc(&out, AT_CHECKSUMMED);
@@ -138,7 +141,10 @@ impl Checkpoint {
 
     fn decode(buf: &[u8; USED]) -> Checkpoint {
         let long = |at: usize| i64::from_be_bytes(std::array::from_fn(|i| buf[at + i]));
-        let ours = long(AT_OURS) == MAGIC && buf[AT_CRC..AT_CHECKSUMMED] == crc(buf, AT_CHECKSUMMED);
+        let verified = match [long(AT_VERIFIED), long(48)] {
+            [dispatched, MAGIC] | [MAGIC, dispatched] => Some(Verified { dispatched, entries: long(56) }),
+            _ => None,
+        };
         let checksummed = ChecksummedPart { begin: long(AT_CHECKSUMMED), end: long(AT_CHECKSUMMED + 8) };
         let is_current = buf[AT_SECOND_CRC..] == crc(buf, AT_SECOND_CRC);
         Checkpoint {
@@ -147,7 +153,7 @@ impl Checkpoint {
             index_timestamp: long(16),
             master_flushed_offset: long(24),
             confirm_offset: long(AT_CONFIRM),
-            verified: ours.then(|| Verified { dispatched: long(48), entries: long(56) }),
+            verified: verified.filter(|_| buf[AT_CRC..AT_CHECKSUMMED] == crc(buf, AT_CHECKSUMMED)),
             checksummed: if is_current { checksummed } else { ChecksummedPart::default() },
         }
     }
@@ -157,7 +163,7 @@ impl Checkpoint {
 fn crc(buf: &[u8; USED], end: usize) -> [u8; 4] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&buf[..AT_CONFIRM]);
-    hasher.update(&buf[AT_OURS..AT_CRC]);
+    hasher.update(&buf[AT_VERIFIED..AT_CRC]);
     hasher.update(&buf[AT_CHECKSUMMED..end]);
     hasher.finalize().to_be_bytes()
 }
@@ -240,7 +246,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn java_reads_its_five_positions_where_it_expects_them() {
+    fn java_reads_its_six_positions_where_it_expects_them() {
         let verified = Some(Verified { dispatched: 6, entries: 7 });
         let checkpoint = Checkpoint {
             physic_timestamp: 1,
@@ -252,8 +258,20 @@ mod tests {
             checksummed: ChecksummedPart::default(),
         };
         let hex: String = checkpoint.encode().iter().map(|b| format!("{b:02x}")).collect();
-        expect_test::expect!["00000000000000010000000000000002000000000000000300000000000000040000000000000005"]
-            .assert_eq(&hex[..80]);
+        expect_test::expect![
+            "000000000000000100000000000000020000000000000003000000000000000400000000000000050000000000000006"
+        ]
+        .assert_eq(&hex[..96]);
+    }
+
+    #[test]
+    fn a_checkpoint_of_format_4_is_ours() {
+        let checkpoint = Checkpoint { verified: Some(Verified { dispatched: 6, entries: 7 }), ..Checkpoint::default() };
+        let mut buf = checkpoint.encode();
+        buf[AT_VERIFIED..56].rotate_left(8);
+        let crc = crc(&buf, AT_CHECKSUMMED);
+        buf[AT_CRC..AT_CHECKSUMMED].copy_from_slice(&crc);
+        assert_eq!((&buf[AT_VERIFIED..48], Checkpoint::decode(&buf)), (&b"BATONCK1"[..], checkpoint));
     }
 
     #[test]

@@ -63,8 +63,8 @@ pub(crate) fn note_possible_loss(root: &Path, disk: &Disk) -> Result<(), StoreEr
     if last_shutdown(root) == LastShutdown::LostFlushed { Ok(()) } else { put(root, disk, TAIL) }
 }
 
-/// Notes a clean stop. A loss that the controllers do not know stays noted. Call this before the removal of the abort
-/// file, which tells of such a loss, too.
+/// Notes a clean stop. A loss that the controllers do not know stays noted. Call this while the abort file
+/// still tells of such a loss, too.
 pub(crate) fn on_clean_stop(root: &Path, disk: &Disk) -> Result<(), StoreError> {
     match last_shutdown(root) {
         LastShutdown::Unknown | LastShutdown::OtherBoot => put(root, disk, TAIL),

@@ -76,7 +76,7 @@ fn read(root: &Path, log: &Path) -> Result<Provenance, StoreError> {
         traces: traces(root)?,
         is_accepted: root.join(ACCEPT).exists(),
         carried_over: carried_over(root),
-        unclean: root.join("abort").exists(),
+        unclean: super::abort_file::has_crashed(root),
         last: host_boot::last_shutdown(root),
         flush: host_boot::flush_type(root),
     })

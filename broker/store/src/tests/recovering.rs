@@ -30,7 +30,7 @@ fn overwrite(root: &Path, offset: i64, bytes: &[u8]) {
     OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, (offset - start) as u64).unwrap();
 }
 
-/// Makes the checkpoint look as if RocketMQ had written it: with its five positions, and nothing of Baton's.
+/// Makes the checkpoint look as if RocketMQ had written it: with its timestamps, and nothing of Baton's.
 pub(super) fn as_java_left_it(root: &Path) {
     let file = OpenOptions::new().write(true).open(root.join("checkpoint")).unwrap();
     file.write_all_at(&[0; 4096 - 40], 40).unwrap();

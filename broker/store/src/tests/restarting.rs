@@ -71,20 +71,38 @@ fn a_start_finds_the_queues_of_a_topic_whose_folder_is_a_link() {
     assert!(!disk.0.lock().iter().any(|it| it.starts_with(&link)), "the queues were built again");
 }
 
-/// A slave hears late that a topic was deleted, and builds the queue of the new topic again. The checkpoint says the
-/// same before and after that.
-/// RocketMQ's broker would add neither, if it took the store over.
 #[test]
 fn a_clean_stop_leaves_each_acknowledged_message_in_its_queue_and_in_the_index() {
     for flush in [FlushDiskType::AsyncFlush, FlushDiskType::SyncFlush] {
         let dir = tempfile::tempdir().unwrap();
-        let store = master_by_hand(StoreConfig { flush, ..config(dir.path()) }, Arc::new(crate::disk::NoObserver));
+        let store = master_by_hand(StoreConfig { flush, ..config(dir.path()) }, Arc::new(NoObserver));
         let end = store.append(&[message("T", 0, "last")]).unwrap().end;
         store.shutdown().unwrap();
         assert_eq!((store.queue_bounds("T", 0), store.indexed_offset()), (Some((0, 1)), end), "{flush:?}");
     }
 }
 
+#[test]
+fn a_clean_stop_with_unconfirmed_messages_is_a_crash_only_for_rocketmq() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = master_by_hand(replicated(dir.path()), Arc::new(NoObserver));
+    let end = store.append(&[message("T", 0, "unconfirmed")]).unwrap().end;
+    store.shutdown().unwrap();
+    drop(store);
+    assert!(dir.path().join("abort").exists());
+    // The second start follows a crash.
+    for is_unclean in [false, true] {
+        let (_store, recovery) = Store::open(replicated(dir.path())).unwrap();
+        assert_eq!((recovery.unclean, recovery.host_restarted), (is_unclean, false));
+    }
+    let store = Store::open(replicated(dir.path())).unwrap().0;
+    store.set_confirm_offset(end);
+    store.shutdown().unwrap();
+    assert!(!dir.path().join("abort").exists());
+}
+
+/// A slave hears late that a topic was deleted, and builds the queue of the new topic again. The checkpoint says the
+/// same before and after that.
 #[test]
 fn a_clean_stop_syncs_a_queue_that_a_killed_process_has_built_again() {
     let dir = tempfile::tempdir().unwrap();
