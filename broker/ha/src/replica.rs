@@ -417,7 +417,7 @@ impl Replica {
 
     fn open_gate(&self) {
         if let Some(it) = self.mastership.as_ref().filter(|it| it.planned.is_none()) {
-            self.published.set_gate(WriteGate::Open { mastership_id: self.mastership_id, in_sync: it.core.size() });
+            self.published.open_gate(self.mastership_id, it.core.size());
         }
     }
 

@@ -40,6 +40,7 @@ impl OldMaster {
 
         let replica = Arc::new(Published::default());
         replica.publish_role(RoleState { role: Role::Master, master_epoch: Epoch(1), ..RoleState::default() });
+        replica.open_gate(1, ha::SetSize { members: 3, minimum: 2 });
         let events = tokio::sync::mpsc::channel(1).0;
         let detached =
             DetachedReplica { published: replica.clone(), events, boot_id: String::new(), promised: Epoch(1) };
@@ -126,6 +127,20 @@ async fn the_successor_answers_what_a_replaced_master_could_not_confirm() {
         assert_eq!(answer.code, response::SUCCESS, "{answer:?}");
     }
     successor.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_planned_change_waits_for_a_pop_that_has_taken_messages() {
+    let master = OldMaster::start().await;
+    let pop = requests_of_consumers().remove(0);
+    let mut answer = Box::pin(answered(execute(&master.server, &connection(), pop).expect("readable")));
+    assert_eq!(futures_util::FutureExt::now_or_never(&mut answer), None);
+    // Without a set, the wait for the slaves ends at once.
+    let passed_on =
+        || futures_util::FutureExt::now_or_never(messaging::waiting::pass_on_progress(&master.server.broker));
+    assert_eq!(passed_on(), None);
+    drop(answer);
+    assert_eq!(passed_on(), Some(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

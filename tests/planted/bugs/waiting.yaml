@@ -461,6 +461,14 @@
       sound: broker.mastership()
       faulty: None
 
+- name: SwitchoverLeavesPopUnanswered
+  what: the successor in a planned change has a pop without an answer, so its messages stay invisible
+  test: router::tests::a_planned_change_waits_for_a_pop_that_has_taken_messages
+  edits:
+    - file: broker/messaging/src/consume/pop/read.rs
+      sound: popped.has_messages().then_some(permit)
+      faulty: Some(permit).filter(|_| false)
+
 - name: SlaveDeletesOpenTransaction
   what: a slave deletes the expired file of a transaction that is open on its master
   test: left_behind::a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open

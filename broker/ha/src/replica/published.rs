@@ -140,6 +140,10 @@ impl Published {
         if let WriteGate::Open { in_sync, .. } = &**self.gate.load() { in_sync.members } else { 0 }
     }
 
+    pub fn open_gate(&self, mastership_id: u64, in_sync: SetSize) {
+        self.set_gate(WriteGate::Open { mastership_id, in_sync });
+    }
+
     pub(crate) fn close_gate(&self, why: &str) {
         self.set_gate(WriteGate::Closed(why.to_owned()));
     }
