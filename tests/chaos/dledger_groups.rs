@@ -2,11 +2,17 @@
 
 use super::archive::site::{restore, wait_archived};
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, FIXED_HEARTBEATS, Node, free_broker_port, free_port};
+use baton_tests::interposed::Disk;
 use baton_tests::process::binary;
 use baton_tests::queries::{self, OK, Replicas};
 use baton_tests::recovery::Rest;
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, http, wait_for, wait_until, wire};
+use baton_tests::{
+    Cluster, ClusterSpec, History, Load, SECOND, TIMEOUT, holds_within, http, wait_for, wait_until, wire,
+};
 use proto::remoting::Frame;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
 const FILES: [&str; 3] = [
     include_str!("../../conf/dledger/broker-n0.conf"),
@@ -348,26 +354,64 @@ fn a_broker_that_is_behind_and_an_empty_one_wait_for_the_third() {
     history.check(group.cluster.nameserver());
 }
 
+/// The broker whose store is restored.
+const RESTORED: usize = 1;
+
+fn with_archive(folder: &Path) -> Group {
+    let (place, cluster) =
+        (format!("tieredStoreFilePath={}", folder.display()), format!("brokerClusterName={CLUSTER_NAME}"));
+    let group = Group::prepare();
+    let keys = [&place, &cluster, "tieredStorageLevel=NOT_IN_DISK", "tieredStoreGroupCommitTimeout=300"];
+    group.cluster.brokers.iter().for_each(|broker| broker.set_keys(&keys));
+    group
+}
+
+/// Returns what a group has acknowledged before it was lost, and where its log has ended.
+fn fill_archive(folder: &Path) -> (Arc<History>, i64) {
+    let mut lost = with_archive(folder);
+    lost.launch();
+    let master = lost.wait_whole().master_address;
+    let history = lost.load(&master).stop();
+    wait_archived(&lost.cluster);
+    (history, queries::log_end(&master).expect("an answer"))
+}
+
+fn restored_from(folder: &Path) -> Group {
+    let group = with_archive(folder);
+    restore(&group.cluster.brokers[RESTORED], &[]).unwrap();
+    group
+}
+
 #[test]
 fn a_lost_group_comes_back_from_its_archive() {
     let folder = tempfile::tempdir().expect("temporary folder");
-    let place = format!("tieredStoreFilePath={}", folder.path().display());
-    let cluster_name = format!("brokerClusterName={CLUSTER_NAME}");
-    let prepare = || {
-        let group = Group::prepare();
-        let keys = [&place, &cluster_name, "tieredStorageLevel=NOT_IN_DISK", "tieredStoreGroupCommitTimeout=300"];
-        group.cluster.brokers.iter().for_each(|broker| broker.set_keys(&keys));
-        group
-    };
-    let mut lost = prepare();
-    lost.launch();
-    let history = lost.load(&lost.wait_whole().master_address).stop();
-    wait_archived(&lost.cluster);
-    drop(lost);
-
-    let mut group = prepare();
-    restore(&group.cluster.brokers[1], &[]).unwrap();
-    group.launch();
+    let (history, _) = fill_archive(folder.path());
+    let mut group = restored_from(folder.path());
+    group.cluster.brokers[RESTORED].interpose();
+    group.cluster.brokers[RESTORED].start();
+    // So the empty brokers get their ids sooner.
+    group.cluster.brokers[RESTORED].interposed().set_disk(Disk::Slow(Duration::from_millis(100)));
+    [0, 2].into_iter().for_each(|it| group.cluster.brokers[it].launch());
+    wait_until("the group has a master", TIMEOUT, || group.replicas().is_some_and(|it| !it.master_address.is_empty()));
+    group.cluster.brokers[RESTORED].interposed().set_disk(Disk::Works);
     group.wait_whole();
     history.check(group.cluster.nameserver());
+}
+
+#[test]
+fn a_restored_broker_keeps_its_log_if_the_others_have_begun_a_new_one() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let (_, restored_end) = fill_archive(folder.path());
+    for (is_longer, mut group) in [false, true].map(|is_longer| (is_longer, restored_from(folder.path()))) {
+        [0, 2].into_iter().for_each(|it| group.cluster.brokers[it].launch());
+        let two = wait_for("two brokers are in sync", TIMEOUT, || group.replicas().filter(|it| it.in_sync.len() == 2));
+        if is_longer {
+            let _load = group.load(&two.master_address);
+            wait_until("the new log is longer", TIMEOUT, || queries::log_end(&two.master_address) > Some(restored_end));
+        }
+        let restored = &mut group.cluster.brokers[RESTORED];
+        restored.launch();
+        restored.process().wait_for_output("has another log", TIMEOUT);
+        assert!(!restored.store().join("truncated").exists());
+    }
 }

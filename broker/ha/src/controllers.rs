@@ -326,8 +326,8 @@ impl Controllers {
     /// Fails if this replica would lose its messages as a slave.
     async fn check_masters_log(&self, shared: &Shared, me: BrokerId) -> Result<LogCheck, HaError> {
         match self.view(None).await {
-            Ok(Some(BrokerSetView { master: Some(it), .. })) if it.address != self.config.broker_address => {
-                match check_log(shared, &self.client, &it.address).await? {
+            Ok(Some(BrokerSetView { master: Some(it), epoch, .. })) if it.address != self.config.broker_address => {
+                match check_log(shared, &self.client, &it.address, epoch).await? {
                     LogCheck::Passed => self.check_beginning(shared, &it).await,
                     LogCheck::Unanswered => Ok(LogCheck::Unanswered),
                 }
@@ -365,7 +365,7 @@ impl Controllers {
     async fn next_id(&self, promised: Epoch, older_end: Option<Offset>) -> Result<BrokerId, RequestError> {
         let header = GetNextBrokerIdRequest {
             max_offset: older_end,
-            promised_epoch: Some(promised).filter(|it| *it > Epoch::ZERO && self.config.preferred_id.is_none()),
+            promised_epoch: Some(promised).filter(|it| *it > Epoch::ZERO),
             cluster_name: self.config.cluster_name.clone(),
             broker_name: self.config.broker_name.clone(),
         };

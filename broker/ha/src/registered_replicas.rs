@@ -155,8 +155,14 @@ pub(crate) enum LogCheck {
 /// Checks, before this replica joins a set, that its log has something in common with the master's. Otherwise it would
 /// set its whole log aside. That is so if an empty broker has had controllers before the one with the messages.
 ///
-/// The master needs all of a log without epochs. Any message in it may have been acknowledged under a fixed role.
-pub(crate) async fn check_log(shared: &Shared, client: &Client, master: &str) -> Result<LogCheck, HaError> {
+/// Each history begins with epoch 1, so the bytes have to agree too. The master needs all of a log that ends in its own
+/// `epoch`. It also needs all of a log without epochs, whose messages may have been acknowledged under a fixed role.
+pub(crate) async fn check_log(
+    shared: &Shared,
+    client: &Client,
+    master: &str,
+    epoch: Epoch,
+) -> Result<LogCheck, HaError> {
     let end = shared.store.max_offset();
     // An empty log may have no file, and its smallest offset is -1 then.
     if shared.store.min_offset().max(0) >= end {
@@ -170,14 +176,13 @@ pub(crate) async fn check_log(shared: &Shared, client: &Client, master: &str) ->
     let entries = cache.epoch_list.iter().map(|it| EpochEntry { epoch: it.epoch, start: it.start_offset });
     let history = EpochHistory::from_entries(entries).unwrap_or_default();
     let own = shared.epochs.current();
-    match own.common_point(end, &history, cache.max_offset) {
-        Some(_) if own.last().is_some() => return Ok(LogCheck::Passed),
-        Some(it) if it.at >= end => match last_bytes_differ(shared, client, master).await {
+    let may_be_cut = own.last().is_some() && own.last_epoch() != epoch;
+    if let Some(common) = own.common_point(end, &history, cache.max_offset).filter(|it| it.at >= end || may_be_cut) {
+        match last_bytes_differ(shared, client, master, common.at.min(end)).await {
             Some(true) => {}
             Some(false) => return Ok(LogCheck::Passed),
             None => return Ok(LogCheck::Unanswered),
-        },
-        _ => {}
+        }
     }
     let name = &shared.config.broker_name;
     Err(HaError::Identity(format!(
@@ -186,11 +191,14 @@ pub(crate) async fn check_log(shared: &Shared, client: &Client, master: &str) ->
     )))
 }
 
-/// Whether the master has other bytes where this log ends. `None` without an answer. False if it cannot tell, because
-/// it is RocketMQ's or has deleted them.
-async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str) -> Option<bool> {
-    let offset = (shared.store.max_offset() - COMPARED_BYTES as Offset).max(shared.store.min_offset());
-    let own = shared.store.slice(offset, COMPARED_BYTES)?.to_vec();
+/// Whether the master has other bytes just below `end`. `None` without an answer. False if it cannot tell, because it is
+/// RocketMQ's, or one of the two has deleted them.
+async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str, end: Offset) -> Option<bool> {
+    let offset = (end - COMPARED_BYTES as Offset).max(shared.store.min_offset());
+    if offset >= end {
+        return Some(false);
+    }
+    let own = shared.store.slice(offset, (end - offset) as usize)?.to_vec();
     let broker_name = shared.config.broker_name.clone();
     let header = ReadLogRequest { broker_name, offset, size: own.len() as i32, epoch: Epoch::NONE, epoch_start: 0 };
     let question = Frame::request(request::BATON_READ_LOG).with_header(&header);

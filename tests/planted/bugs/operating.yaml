@@ -420,6 +420,23 @@
       sound: 'it.at >= end'
       faulty: 'it.at >= 0'
 
+- name: RestoredLogJoinsNewSet
+  what: a restored replica takes a new, empty set for its own, because both begin with epoch 1, and cuts its log
+  test: dledger_groups::a_restored_broker_keeps_its_log_if_the_others_have_begun_a_new_one
+  edits:
+    - file: broker/ha/src/registered_replicas.rs
+      sound: own.last_epoch() != epoch
+      faulty: 'true'
+
+- name: EmptyBrokerLeadsRestoredGroup
+  what: the empty brokers of a DLedger group elect a master while the restored one applies for its id
+  test: dledger_groups::a_lost_group_comes_back_from_its_archive
+  edits:
+    - file: broker/ha/src/controllers.rs
+      after: async fn next_id(
+      sound: '*it > Epoch::ZERO'
+      faulty: '*it > Epoch::ZERO && self.config.preferred_id.is_none()'
+
 - name: SlaveJoinsWithoutOldFiles
   what: a former slave that lacks its master's oldest files counts as in sync
   test: conversion::a_slave_without_the_oldest_files_does_not_join_the_set
