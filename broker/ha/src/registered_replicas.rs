@@ -191,8 +191,8 @@ pub(crate) async fn check_log(
     )))
 }
 
-/// Whether the master has other bytes just below `end`. `None` without an answer. False if it cannot tell, because it is
-/// RocketMQ's, or one of the two has deleted them.
+/// Whether the master has other bytes just below `end`. `None` without an answer. False if it cannot tell, because it
+/// is RocketMQ's, or one of the two has deleted them.
 async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str, end: Offset) -> Option<bool> {
     let offset = (end - COMPARED_BYTES as Offset).max(shared.store.min_offset());
     if offset >= end {
