@@ -96,7 +96,7 @@ pub struct StoreConfig {
 /// What recovery found, for the broker's log and for the controllers (S7, S12).
 #[derive(Clone, Debug, Default)]
 pub struct Recovery {
-    /// The previous process did not shut down cleanly: its abort file was there.
+    /// The previous process did not shut down cleanly.
     pub unclean: bool,
     /// The host has restarted after an unclean end, so unflushed data is gone. If only the process dies, the page cache
     /// keeps that data.

@@ -268,8 +268,14 @@ impl Store {
         self.note_queues();
         self.complete_index();
         self.index.as_ref().map_or(Ok(()), Index::close)?;
-        host_boot::on_clean_stop(&self.config.root, &self.disk)?;
-        abort_file::on_clean_stop(&self.config.root, &self.disk, self.dispatched_offset() >= self.log.max())?;
+        host_boot::note_unreported_loss(&self.config.root, &self.disk)?;
+        if self.dispatched_offset() >= self.log.max() {
+            host_boot::forget_boot_id(&self.config.root, &self.disk)?;
+            abort_file::remove(&self.config.root, &self.disk)?;
+        } else {
+            // The boot id stays too. Whoever sees a crash in this file then suspects no loss of power.
+            abort_file::mark_as_stopped(&self.config.root, &self.disk);
+        }
         self.locks.lock().clear();
         Ok(())
     }

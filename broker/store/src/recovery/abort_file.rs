@@ -6,6 +6,7 @@
 use crate::disk::{At, Disk};
 use crate::{Recovery, StoreError};
 use std::path::Path;
+use tracing::warn;
 
 const FILE: &str = "abort";
 /// A running broker of either kind has written its process id instead.
@@ -30,11 +31,15 @@ pub(crate) fn on_start(root: &Path, disk: &Disk, known: &Recovery) -> Result<(),
     written.at(&path, "write")
 }
 
-pub(crate) fn on_clean_stop(root: &Path, disk: &Disk, is_all_dispatched: bool) -> Result<(), StoreError> {
+pub(crate) fn remove(root: &Path, disk: &Disk) -> Result<(), StoreError> {
     let path = root.join(FILE);
-    if is_all_dispatched {
-        disk.remove(&path).at(&path, "remove")
-    } else {
-        disk.replace(&path, STOPPED).at(&path, "write")
+    disk.remove(&path).at(&path, "remove")
+}
+
+/// A full disk may refuse this, which does not make the stop fail.
+pub(crate) fn mark_as_stopped(root: &Path, disk: &Disk) {
+    let path = root.join(FILE);
+    if let Err(error) = disk.replace(&path, STOPPED) {
+        warn!(path = %path.display(), %error, "not written; the next start recovers the store as after a crash");
     }
 }

@@ -14,7 +14,7 @@
 //! ```
 //! Below `dispatched`, where a record begins, log and consume queues are complete and on disk. `entries` is the
 //! [`weighted_sum`] of the queues' ends. After a crash RocketMQ's broker dispatches from the file with `dispatched`.
-//! Formats 1 to 4 have `magic` before `dispatched`.
+//! The releases of formats 1 to 4 have written `magic` before `dispatched`.
 //!
 //! RocketMQ rewrites only its own positions. So a wrong checksum shows that RocketMQ has run since, and recovery goes
 //! by RocketMQ's timestamps. The second checksum shows the same of a program that knows no whole checksums.

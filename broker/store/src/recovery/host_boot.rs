@@ -1,8 +1,8 @@
 //! Tells a process that died from a host that restarted. In the first case the page cache has kept all writes. In the
 //! second case unflushed data is gone (S7). This module also remembers a loss until the controllers know of it.
 //!
-//! `hostBootId` contains the kernel's boot id while a store is open whose losses the controllers know. A clean stop
-//! removes it.
+//! `hostBootId` contains the kernel's boot id while a store is open whose losses the controllers know. It is removed
+//! with the abort file.
 //!
 //! `flushDiskType` contains how earlier messages were flushed before their acknowledgement. So a change of the setting
 //! hides no loss.
@@ -63,17 +63,18 @@ pub(crate) fn note_possible_loss(root: &Path, disk: &Disk) -> Result<(), StoreEr
     if last_shutdown(root) == LastShutdown::LostFlushed { Ok(()) } else { put(root, disk, TAIL) }
 }
 
-/// Notes a clean stop. A loss that the controllers do not know stays noted. Call this while the abort file
-/// still tells of such a loss, too.
-pub(crate) fn on_clean_stop(root: &Path, disk: &Disk) -> Result<(), StoreError> {
+/// Keeps a loss noted that the controllers do not know. Call this while the abort file still tells of it, too.
+pub(crate) fn note_unreported_loss(root: &Path, disk: &Disk) -> Result<(), StoreError> {
     match last_shutdown(root) {
         LastShutdown::Unknown | LastShutdown::OtherBoot => put(root, disk, TAIL),
-        LastShutdown::LostTail | LastShutdown::LostFlushed => Ok(()),
-        LastShutdown::ThisBoot => {
-            let path = root.join(FILE);
-            disk.remove_file(&path).at(&path, "remove")
-        }
+        LastShutdown::LostTail | LastShutdown::LostFlushed | LastShutdown::ThisBoot => Ok(()),
     }
+}
+
+/// The note of a loss stays.
+pub(crate) fn forget_boot_id(root: &Path, disk: &Disk) -> Result<(), StoreError> {
+    let path = root.join(FILE);
+    if last_shutdown(root) == LastShutdown::ThisBoot { disk.remove_file(&path).at(&path, "remove") } else { Ok(()) }
 }
 
 /// How earlier messages were flushed before their acknowledgement. Without a note the flush was asynchronous.

@@ -30,7 +30,7 @@ pub(crate) struct Provenance {
     pub is_accepted: bool,
     /// The log is accepted because it was carried over from DLedger, and is confirmed up to here.
     pub carried_over: Option<Offset>,
-    /// The abort file is there.
+    /// The abort file tells of a crash.
     pub unclean: bool,
     pub last: LastShutdown,
     /// How earlier messages were flushed before their acknowledgement.

@@ -90,6 +90,7 @@ fn a_clean_stop_with_unconfirmed_messages_is_a_crash_only_for_rocketmq() {
     store.shutdown().unwrap();
     drop(store);
     assert!(dir.path().join("abort").exists());
+    assert!(dir.path().join("hostBootId").exists(), "the last release would take the stop for a loss of power");
     // The second start follows a crash.
     for is_unclean in [false, true] {
         let (_store, recovery) = Store::open(replicated(dir.path())).unwrap();
