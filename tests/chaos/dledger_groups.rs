@@ -402,16 +402,24 @@ fn a_lost_group_comes_back_from_its_archive() {
 fn a_restored_broker_keeps_its_log_if_the_others_have_begun_a_new_one() {
     let folder = tempfile::tempdir().expect("temporary folder");
     let (_, restored_end) = fill_archive(folder.path());
-    for (is_longer, mut group) in [false, true].map(|is_longer| (is_longer, restored_from(folder.path()))) {
+    let new_logs = ["empty", "longer", "empty, in a later epoch"];
+    for (new_log, mut group) in new_logs.map(|new_log| (new_log, restored_from(folder.path()))) {
         [0, 2].into_iter().for_each(|it| group.cluster.brokers[it].launch());
         let two = wait_for("two brokers are in sync", TIMEOUT, || group.replicas().filter(|it| it.in_sync.len() == 2));
-        if is_longer {
+        if new_log == "longer" {
             let _load = group.load(&two.master_address);
             wait_until("the new log is longer", TIMEOUT, || queries::log_end(&two.master_address) > Some(restored_end));
+        } else if new_log != "empty" {
+            let master = group.broker_at(&two.master_address);
+            group.cluster.brokers[master].stop();
+            group.cluster.brokers[master].start();
+            let is_later = |it: &Replicas| it.master_epoch > two.master_epoch && it.in_sync.len() == 2;
+            let has_begun = |it: &Replicas| queries::knows_topic(&it.master_address, CLUSTER_NAME);
+            wait_for("a master has a later epoch", TIMEOUT, || group.replicas().filter(is_later).filter(has_begun));
         }
         let restored = &mut group.cluster.brokers[RESTORED];
         restored.launch();
         restored.process().wait_for_output("has another log", TIMEOUT);
-        assert!(!restored.store().join("truncated").exists());
+        assert!(!restored.store().join("truncated").exists(), "{new_log}");
     }
 }

@@ -130,6 +130,8 @@ enum RequestError {
          follow `Choose the log that stays` in docs/RECOVERY.md"
     )]
     LogsNotCompared,
+    #[error("this broker has a log and no id, and waits until its set's master answers whether it has the same log")]
+    MasterIsSilent,
     #[error(
         "the master of this broker set is another process with this broker's address, {0}. This broker does not follow \
          it. If both run, give each its own `brokerIP1`, and restart the one that you have changed"
@@ -265,15 +267,13 @@ impl Controllers {
         let file =
             IdentityFile::new(self.config.identity_file.clone(), &self.config.cluster_name, &self.config.broker_name);
         let mut identity = file.load()?;
-        if matches!(identity, Identity::Unknown)
-            && self.config.preferred_id.is_none()
-            && shared.epochs.current().last().is_some()
-        {
+        let has_epochs = shared.epochs.current().last().is_some();
+        if matches!(identity, Identity::Unknown) && self.config.preferred_id.is_none() && has_epochs {
             let (identity_file, advice) =
                 (self.config.identity_file.display(), "remove its old id with `mqadmin removeBroker`");
             warn!(%identity_file, advice, "this replica has a past and no identity file: it joins with a new id");
         }
-        let is_new = promised == Epoch::ZERO && shared.epochs.current().last().is_none();
+        let is_new = promised == Epoch::ZERO && !has_epochs;
         // Messages from before this replica had controllers may be in no other log.
         let older_end = Some(shared.store.max_offset()).filter(|it| is_new && *it > 0);
         let (mut preferred, mut pause) = (self.config.preferred_id, Duration::from_millis(50));
@@ -291,8 +291,13 @@ impl Controllers {
                     Ok(next) => Ok(file.apply_for(preferred.take().unwrap_or(next), &self.check_code())?),
                     Err(e) => Err(e),
                 },
+                // A log with epochs is not checked again. Without a master it joins, because an election may need it.
+                Identity::Applying { id, .. }
+                    if self.check_masters_log(shared, *id).await? == LogCheck::Unanswered && has_epochs =>
+                {
+                    Err(RequestError::MasterIsSilent)
+                }
                 Identity::Applying { id, check_code } => {
-                    self.check_masters_log(shared, *id).await?;
                     match self.apply(*id, check_code, is_new.then_some(Epoch::ZERO)).await {
                         Ok(()) => {
                             if older_end.is_some() && self.config.was_slave && self.config.preferred_id.is_some() {
@@ -329,12 +334,13 @@ impl Controllers {
             Ok(Some(BrokerSetView { master: Some(it), epoch, .. })) if it.address != self.config.broker_address => {
                 match check_log(shared, &self.client, &it.address, epoch).await? {
                     LogCheck::Passed => self.check_beginning(shared, &it).await,
-                    LogCheck::Unanswered => Ok(LogCheck::Unanswered),
+                    unchecked => Ok(unchecked),
                 }
             }
             Ok(Some(it)) if it.set.members.is_empty() || it.set.members.contains(&me) => Ok(LogCheck::Passed),
             Ok(None) => Ok(LogCheck::Passed),
-            Ok(Some(_)) | Err(_) => Ok(LogCheck::Unanswered),
+            Ok(Some(_)) => Ok(LogCheck::NoMaster),
+            Err(_) => Ok(LogCheck::Unanswered),
         }
     }
 

@@ -148,8 +148,10 @@ pub(crate) async fn has_controllers(config: &HaConfig, client: &Client, address:
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogCheck {
     Passed,
-    /// Nobody answers who could tell.
+    /// The master or the controllers do not answer.
     Unanswered,
+    /// The set has no master that could tell.
+    NoMaster,
 }
 
 /// Checks, before this replica joins a set, that its log has something in common with the master's. Otherwise it would
@@ -163,9 +165,9 @@ pub(crate) async fn check_log(
     master: &str,
     epoch: Epoch,
 ) -> Result<LogCheck, HaError> {
-    let end = shared.store.max_offset();
     // An empty log may have no file, and its smallest offset is -1 then.
-    if shared.store.min_offset().max(0) >= end {
+    let (begin, end) = (shared.store.min_offset().max(0), shared.store.max_offset());
+    if begin >= end {
         return Ok(LogCheck::Passed);
     }
     let question = Frame::request(request::GET_BROKER_EPOCH_CACHE);
@@ -176,8 +178,10 @@ pub(crate) async fn check_log(
     let entries = cache.epoch_list.iter().map(|it| EpochEntry { epoch: it.epoch, start: it.start_offset });
     let history = EpochHistory::from_entries(entries).unwrap_or_default();
     let own = shared.epochs.current();
-    let may_be_cut = own.last().is_some() && own.last_epoch() != epoch;
-    if let Some(common) = own.common_point(end, &history, cache.max_offset).filter(|it| it.at >= end || may_be_cut) {
+    // RocketMQ's master records its epoch anew when it restarts.
+    let may_be_cut = own.last().is_some_and(|last| last.epoch != epoch || !history.entries().contains(&last));
+    let common = own.common_point(end, &history, cache.max_offset);
+    if let Some(common) = common.filter(|it| it.at >= end || (may_be_cut && it.at > begin)) {
         match last_bytes_differ(shared, client, master, common.at.min(end)).await {
             Some(true) => {}
             Some(false) => return Ok(LogCheck::Passed),
@@ -192,12 +196,9 @@ pub(crate) async fn check_log(
 }
 
 /// Whether the master has other bytes just below `end`. `None` without an answer. False if it cannot tell, because it
-/// is RocketMQ's, or one of the two has deleted them.
+/// is RocketMQ's or has deleted them.
 async fn last_bytes_differ(shared: &Shared, client: &Client, master: &str, end: Offset) -> Option<bool> {
     let offset = (end - COMPARED_BYTES as Offset).max(shared.store.min_offset());
-    if offset >= end {
-        return Some(false);
-    }
     let own = shared.store.slice(offset, (end - offset) as usize)?.to_vec();
     let broker_name = shared.config.broker_name.clone();
     let header = ReadLogRequest { broker_name, offset, size: own.len() as i32, epoch: Epoch::NONE, epoch_start: 0 };

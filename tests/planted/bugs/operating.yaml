@@ -425,7 +425,7 @@
   test: dledger_groups::a_restored_broker_keeps_its_log_if_the_others_have_begun_a_new_one
   edits:
     - file: broker/ha/src/registered_replicas.rs
-      sound: own.last_epoch() != epoch
+      sound: it.at > begin
       faulty: 'true'
 
 - name: EmptyBrokerLeadsRestoredGroup
