@@ -159,7 +159,8 @@ async fn two_logs_with_the_same_history_are_told_apart() {
     let (_, ack) = b.send("b wrote this in epoch 1");
     assert_eq!(ack.await, Ack::Acknowledged);
     b.stop().await;
-    std::fs::remove_file(root.join("brokerIdentity")).unwrap();
+    // Without an id it would compare its log before it connects.
+    std::fs::write(root.join("brokerIdentity"), "c#broker-a#2").unwrap();
 
     let a = Broker::start(&controller, "a").await;
     wait("a leads epoch 1, too", || a.is_master()).await;
