@@ -289,8 +289,11 @@ fn store_without_group(broker: &mut Node, messages: usize) {
 #[test]
 fn a_former_master_keeps_the_messages_that_the_first_master_of_its_group_lacks() {
     let mut group = Group::prepare();
-    store_without_group(&mut group.cluster.brokers[0], 10);
-    store_without_group(&mut group.cluster.brokers[1], 5);
+    store_without_group(&mut group.cluster.brokers[0], 5);
+    // The second broker has the beginning of the same log, as a slave that lags.
+    let stores = [0, 1].map(|it| group.cluster.brokers[it].store());
+    assert!(std::process::Command::new("cp").arg("-aT").args(stores).status().expect("cp runs").success());
+    store_without_group(&mut group.cluster.brokers[0], 5);
     group.cluster.brokers[1..].iter_mut().for_each(Node::start);
     wait_until("the others have a master", TIMEOUT, || group.replicas().is_some_and(|it| it.in_sync.len() == 2));
     let brokers = &mut group.cluster.brokers;
