@@ -16,7 +16,7 @@ PACKED = $(or $(PROGRAM),$(TARGET)/$(if $(PGO),profile-guided,release)/baton)
 # Runs the targets that are more than a line or two. `cargo run` would give it variables that make cargo build anew.
 XTASK := cargo build -q -p xtask && "$(DEBUG)/xtask"
 # The commit of the release that `make upgrade` begins with.
-RELEASE ?= d961b307
+RELEASE ?= 8e7528b1
 RELEASE_TESTS = BATON_RELEASE="$(TARGET)/releases/$(RELEASE)" cargo test --workspace --test upgrade -- --ignored --test-threads 1
 
 # The settings of the simulation. People paste schedules, which contain special characters of the shell.

@@ -10,7 +10,7 @@ pub type FormatVersion = u32;
 
 /// The oldest format that this build reads, and the newest that it can write.
 pub const OLDEST_FORMAT: FormatVersion = 1;
-pub const NEWEST_FORMAT: FormatVersion = 5;
+pub const NEWEST_FORMAT: FormatVersion = 6;
 /// No cluster of Baton's controllers runs below this version, and no process that lacks it takes part in one.
 pub const LOWEST_VERSION: FormatVersion = 4;
 /// From this format on, `topics.json` keeps deleted topics, and each replica can undo their deletion.
@@ -27,6 +27,8 @@ pub const DECLARATION_FORMAT: FormatVersion = 5;
 pub const PACK_FORMAT: FormatVersion = 5;
 /// From this format on, a user may have limits for its sends.
 pub const USER_LIMITS_FORMAT: FormatVersion = 5;
+/// From this format on, a deleted topic keeps its entry in the declaration, so that the cluster undoes the deletion.
+pub const DELETED_ENTRY_FORMAT: FormatVersion = 6;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =
