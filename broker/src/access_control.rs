@@ -162,7 +162,7 @@ fn has_consumed(catalog: &Catalog, group: &str) -> bool {
 /// system topics.
 fn topic_at(broker: &Broker, offset: Offset) -> Option<String> {
     let in_log = broker.store.message_at(offset).ok()?.map(MessageBytes::InLog);
-    let record = in_log.or_else(|| broker.cached_message_at(offset).map(MessageBytes::InMemory))?;
+    let record = in_log.or_else(|| broker.queues.cached_message_at(offset).map(MessageBytes::InMemory))?;
     let record = Record::decode(&record).ok()?;
     let real = properties::get(record.properties, properties::REAL_TOPIC).filter(|_| is_system_topic(record.topic));
     Some(real.unwrap_or(record.topic).to_owned())

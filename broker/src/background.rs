@@ -71,7 +71,7 @@ pub async fn follow_role(server: Arc<Server>, stop: CancellationToken) {
 fn log_forgotten_topics(broker: &Broker) {
     let settings = broker.catalog.settings();
     let is_forgotten = |it: &Arc<str>| settings.topics.get(it).is_none() && !is_system_topic(it) && !is_light(it);
-    let topics: BTreeSet<_> = broker.store.queues().into_iter().map(|it| it.0).filter(is_forgotten).collect();
+    let topics: BTreeSet<_> = broker.queues.local_queues().into_iter().map(|it| it.0).filter(is_forgotten).collect();
     if !topics.is_empty() {
         let advice = "create them again with `mqadmin updateTopic`, and check groups and offsets";
         tracing::error!(?topics, advice, "topics with messages are missing: this master has read a table's backup");

@@ -31,14 +31,18 @@ mod connection_state;
 mod disk;
 mod embedded;
 mod forward;
+#[forbid(clippy::disallowed_methods)]
 mod grpc;
+#[forbid(clippy::disallowed_methods)]
 mod observe;
 mod packs;
 mod peers;
+#[forbid(clippy::disallowed_methods)]
 mod remoting;
 mod router;
 mod server;
 mod stop;
+#[forbid(clippy::disallowed_methods)]
 mod wire;
 
 pub use backup::restore;

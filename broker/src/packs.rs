@@ -1,4 +1,4 @@
-//! Writes, copies and deletes packs, in rounds. Begin with [`Keeper::round`]; `messaging/packs` reads them.
+//! Writes, copies and deletes packs, in rounds. Begin with [`Keeper::round`]; the crate `queues` reads them.
 //!
 //! ```text
 //! written ──▶ listed ──on this disk, and known to each successor──▶ safe ──▶ its file of the log may go
@@ -86,7 +86,7 @@ impl Keeper {
     /// Lets retention rely on the packs that are listed now.
     async fn secure(&mut self) -> anyhow::Result<()> {
         let Server { broker, shelves, .. } = &*self.server;
-        let (table, promoted) = (broker.pack_table(), broker.promoted_ms());
+        let (table, promoted) = (broker.queues.pack_table(), broker.promoted_ms());
         if self.secured.0 != table || (self.secured.1 != promoted && !table.is_empty()) {
             self.secured = (listing::secure(broker).await?, promoted);
         }
@@ -104,8 +104,9 @@ impl Keeper {
 /// What operators are told, with these topics.
 pub(crate) fn storage(server: &Server, mut topics: Vec<TopicStorage>) -> Storage {
     topics.sort_by_key(|it| std::cmp::Reverse(it.bytes()));
-    let problems = server.shelves.failure.lock().clone().into_iter().chain(server.broker.pack_read_failure()).collect();
-    let lacking_packs = server.broker.pack_table().all().filter(|it| server.shelves.lacks(it)).count();
+    let problems =
+        server.shelves.failure.lock().clone().into_iter().chain(server.broker.queues.pack_read_failure()).collect();
+    let lacking_packs = server.broker.queues.pack_table().all().filter(|it| server.shelves.lacks(it)).count();
     Storage { topics, problems, lacking_packs }
 }
 

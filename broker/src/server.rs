@@ -137,7 +137,7 @@ impl Server {
         let peers = OtherBrokers::new(client.clone(), topology.clone(), forward.clone());
         let broker = Broker::new(parts, Metrics::new(&mut metrics.registry), links.clone(), Box::new(peers));
         let shelves = Arc::new(Shelves::new(&broker.config));
-        broker.packs.source.get_or_init(|| shelves.clone());
+        broker.queues.set_pack_source(shelves.clone());
         Arc::new(Server {
             shelves,
             last_restore: LastRestore::default(),

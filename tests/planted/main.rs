@@ -6,7 +6,7 @@
 
 mod plant;
 
-use plant::{Bug, SWITCH};
+use plant::{Bug, SWITCH, Sources};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -34,9 +34,23 @@ fn bugs() -> Vec<Bug> {
     files.iter().flat_map(parse).collect()
 }
 
+/// The files of the workspace, relative to it.
+fn files() -> Vec<PathBuf> {
+    let listed = output(Command::new("git").args(["ls-files", "-co", "--exclude-standard"]).current_dir(root()));
+    listed.lines().map(PathBuf::from).filter(|file| root().join(file).exists()).collect()
+}
+
+/// The code that ships.
+fn sources() -> Sources {
+    let is_test =
+        |file: &Path| file.ends_with("tests.rs") || file.iter().any(|part| part == "tests" || part == "bench");
+    let shipped = files().into_iter().filter(|file| file.extension().is_some_and(|it| it == "rs") && !is_test(file));
+    shipped.map(|file| (file.clone(), read(&root().join(file)))).collect()
+}
+
 /// Returns the text of each file that has bugs, with all of them planted.
-fn planted(bugs: &[Bug]) -> BTreeMap<&Path, String> {
-    plant::all(bugs, |file| read(&root().join(file))).unwrap_or_else(|why| {
+fn planted<'a>(bugs: &[Bug], sources: &'a Sources) -> BTreeMap<&'a Path, String> {
+    plant::all(bugs, sources).unwrap_or_else(|why| {
         panic!("tests/planted/bugs does not fit the source. Let the bug quote the code as it is now:\n{why}")
     })
 }
@@ -55,7 +69,7 @@ fn is_rust(text: &str) -> bool {
 #[test]
 fn every_bug_fits_the_source() {
     let bugs = bugs();
-    for (file, text) in planted(&bugs) {
+    for (file, text) in planted(&bugs, &sources()) {
         assert!(text.contains(SWITCH), "{}", file.display());
         assert!(is_rust(&text), "{}: `sound` and `faulty` of each bug have to be expressions", file.display());
     }
@@ -75,7 +89,8 @@ impl FaultyWorkspace {
     /// The copy stays in cargo's folder for temporary files, so that the next run builds only what has changed.
     fn build(bugs: &[Bug]) -> FaultyWorkspace {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted");
-        let mut planted = planted(bugs);
+        let sources = sources();
+        let mut planted = planted(bugs, &sources);
         // Each bug stands in parentheses, whether its place needs them or not.
         for (manifest, lints, key) in [
             ("Cargo.toml", "[workspace.lints.rust]\n", "unused_parens"),
@@ -85,8 +100,7 @@ impl FaultyWorkspace {
             let allowing = read(&root().join(manifest)).replace(lints, &format!("{lints}{key} = \"allow\"\n"));
             planted.insert(Path::new(manifest), allowing);
         }
-        let files = output(Command::new("git").args(["ls-files", "-co", "--exclude-standard"]).current_dir(root()));
-        for file in files.lines().map(Path::new).filter(|it| root().join(it).exists()) {
+        for file in files().iter().map(PathBuf::as_path) {
             let (from, to) = (root().join(file), folder.join(file));
             std::fs::create_dir_all(to.parent().expect("a folder")).expect("a folder of the copy");
             if let Ok(target) = from.read_link() {

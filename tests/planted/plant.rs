@@ -1,12 +1,16 @@
 //! The format of `bugs/*.yaml`, and how a bug gets into the text of a source file.
 
+use aho_corasick::AhoCorasick;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// The environment variable that names the bug to switch on. The servers that a test starts inherit it.
 pub const SWITCH: &str = "BATON_PLANTED_BUG";
+
+/// The text of each file that may get bugs, by its path in the workspace.
+pub type Sources = BTreeMap<PathBuf, String>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -22,9 +26,9 @@ pub struct Bug {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Edit {
-    /// Relative to the workspace.
-    file: PathBuf,
-    /// Text that occurs once in the file. The edit replaces the first `sound` behind it. Without it, `sound` has to
+    /// The end of a path, for a quote that several files have. Without it, the edit follows code that moves.
+    file: Option<PathBuf>,
+    /// Text that occurs once in the source. The edit replaces the first `sound` behind it. Without it, `sound` has to
     /// occur once.
     after: Option<String>,
     sound: String,
@@ -32,8 +36,12 @@ struct Edit {
 }
 
 impl Edit {
+    fn anchor(&self) -> &String {
+        self.after.as_ref().unwrap_or(&self.sound)
+    }
+
     fn find(&self, text: &str) -> Result<Range<usize>, String> {
-        let anchor = self.after.as_ref().unwrap_or(&self.sound);
+        let anchor = self.anchor();
         let found: Vec<usize> = text.match_indices(anchor).map(|it| it.0).collect();
         let [at] = found[..] else { return Err(format!("`{anchor}` occurs {} times, want once", found.len())) };
         let from = at + self.after.as_ref().map_or(0, String::len);
@@ -43,16 +51,29 @@ impl Edit {
 }
 
 /// Returns each file that has bugs, with all of them planted. Fails if an edit does not fit, or overlaps another one.
-pub fn all(bugs: &[Bug], read: impl Fn(&Path) -> String) -> Result<BTreeMap<&Path, String>, String> {
-    let mut by_file: BTreeMap<&Path, Vec<(&str, &Edit)>> = BTreeMap::new();
-    for bug in bugs {
-        bug.edits.iter().for_each(|it| by_file.entry(&it.file).or_default().push((&bug.name, it)));
+pub fn all<'a>(bugs: &[Bug], sources: &'a Sources) -> Result<BTreeMap<&'a Path, String>, String> {
+    let edits: Vec<(&str, &Edit)> = bugs.iter().flat_map(|bug| bug.edits.iter().map(|it| (&*bug.name, it))).collect();
+    let anchors = AhoCorasick::new(edits.iter().map(|(_, edit)| edit.anchor())).map_err(|error| error.to_string())?;
+    let mut files_of = vec![BTreeSet::<&Path>::new(); edits.len()];
+    for (file, text) in sources {
+        anchors.find_overlapping_iter(text).for_each(|found| _ = files_of[found.pattern()].insert(file));
     }
-    let plant = |(file, edits): (_, Vec<_>)| match in_text(&read(file), &edits) {
-        Ok(text) => Ok((file, text)),
-        Err(why) => Err(format!("{}: {why}", Path::display(file))),
-    };
-    by_file.into_iter().map(plant).collect()
+    let (mut by_file, mut misfits) = (BTreeMap::<&Path, Vec<(&str, &Edit)>>::new(), Vec::new());
+    for ((name, edit), mut files) in edits.into_iter().zip(files_of) {
+        files.retain(|file| edit.file.as_ref().is_none_or(|end| file.ends_with(end)));
+        match Vec::from_iter(files)[..] {
+            [file] => by_file.entry(file).or_default().push((name, edit)),
+            ref files => misfits.push(format!("{name}: `{}` is in {files:?}, want one file", edit.anchor())),
+        }
+    }
+    let mut planted = BTreeMap::new();
+    for (file, edits) in by_file {
+        match in_text(&sources[file], &edits) {
+            Ok(text) => _ = planted.insert(file, text),
+            Err(why) => misfits.push(format!("{}: {why}", file.display())),
+        }
+    }
+    if misfits.is_empty() { Ok(planted) } else { Err(misfits.join("\n")) }
 }
 
 fn in_text(text: &str, edits: &[(&str, &Edit)]) -> Result<String, String> {
@@ -74,7 +95,7 @@ fn in_text(text: &str, edits: &[(&str, &Edit)]) -> Result<String, String> {
 #[test]
 fn an_edit_has_to_name_one_place() {
     let edit = |after: Option<&str>| Edit {
-        file: PathBuf::new(),
+        file: None,
         after: after.map(str::to_owned),
         sound: "a < b".to_owned(),
         faulty: "true".to_owned(),
@@ -87,4 +108,17 @@ fn an_edit_has_to_name_one_place() {
         planted.starts_with("fn one() { a < b } fn two() { (if ") && planted.ends_with("{ true } else { a < b }) }")
     );
     assert_eq!(in_text(text, &[("Bug", &second), ("Other", &second)]), Err("Other overlaps another bug".to_owned()));
+}
+
+#[test]
+fn a_quote_is_looked_up_in_all_files_unless_its_edit_names_one() {
+    let sources =
+        Sources::from([("a/one.rs", "a < b; c < d"), ("a/two.rs", "a < b")].map(|(f, it)| (f.into(), it.into())));
+    let files = |edit: &str| {
+        let bug = serde_saphyr::from_str(&format!("{{name: Bug, what: x, test: x, edits: [{{{edit}, faulty: x}}]}}"));
+        all(&[bug.unwrap()], &sources).map(|planted| Vec::from_iter(planted.into_keys()))
+    };
+    assert_eq!(files("sound: c < d"), Ok(vec![Path::new("a/one.rs")]));
+    assert_eq!(files("sound: a < b, file: two.rs"), Ok(vec![Path::new("a/two.rs")]));
+    assert_eq!(files("sound: a < b").unwrap_err(), r#"Bug: `a < b` is in ["a/one.rs", "a/two.rs"], want one file"#);
 }

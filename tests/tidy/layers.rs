@@ -1,6 +1,6 @@
 //! Checks that each crate depends only on crates to its left:
-//! `proto ← node ← controller | namesrv | store ← ha ← catalog ← messaging ← broker | client ← admin ← bin`, and
-//! `node ← auth ← catalog`.
+//! `proto ← node ← controller | namesrv | store ← ha ← catalog ← config ← queues ← messaging ← broker | client
+//! ← admin ← bin`, and `node ← auth ← catalog`.
 
 use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeMap;
@@ -19,10 +19,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("ha", &["proto", "node", "store"]),
     ("catalog", &["proto", "auth", "node", "store", "ha"]),
     ("archive", &["proto", "node", "ha"]),
-    ("messaging", &["proto", "auth", "node", "store", "ha", "catalog"]),
+    ("config", &["proto", "auth", "node", "store", "ha", "catalog"]),
+    ("queues", &["proto", "node", "store", "catalog", "config"]),
+    ("messaging", &["proto", "auth", "node", "store", "ha", "catalog", "config", "queues"]),
     ("forwarding", &["proto", "node"]),
     ("proxy", &["proto", "node", "forwarding"]),
-    ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "archive", "messaging", "forwarding"]),
+    ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "archive", "queues", "messaging", "forwarding"]),
     ("client", &["proto", "node"]),
     ("admin", &["proto", "node", "auth", "client"]),
     (
@@ -88,7 +90,8 @@ fn crates_depend_only_on_the_layers_below_them() {
 fn messaging_knows_no_protocol() {
     const FORBIDDEN: [&str; 5] = ["Frame", "Command", "remoting", "proto::code", "proto::header"];
     let mut findings = Vec::new();
-    let sources = files(&root().join("broker/messaging/src"), ".rs");
+    let sources = ["config", "queues", "messaging"].map(|it| files(&root().join(format!("broker/{it}/src")), ".rs"));
+    let sources = sources.concat();
     // The steps of scripts are commands, too.
     for path in sources.iter().filter(|it| !it.ends_with("tests.rs")) {
         for (number, line) in read(path).lines().enumerate().filter(|it| !it.1.trim_start().starts_with("//")) {

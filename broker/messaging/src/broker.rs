@@ -26,6 +26,7 @@ use node::log_limiter::LogLimiter;
 use parking_lot::{Mutex, RwLock};
 use proto::body::LaggingGroup;
 use proto::{BrokerId, MASTER_ID, Offset, light_queue};
+use queues::Queues;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -53,6 +54,7 @@ pub struct Broker {
     /// The address that records and message ids contain.
     pub store_host: SocketAddr,
     pub store: Arc<Store>,
+    pub queues: Queues,
     pub replication: Arc<Replication>,
     pub role: watch::Receiver<RoleState>,
     pub(crate) mastership: ArcSwapOption<Mastership>,
@@ -110,7 +112,9 @@ impl Broker {
         if config.enabled_append_prop_crc.unwrap_or(catalog.has_journal()) {
             store.append_checksums();
         }
+        let catalog = Arc::new(catalog);
         let broker = Arc::new(Broker {
+            queues: Queues::new(store.clone(), catalog.clone(), metrics.pack_read_bytes.clone()),
             role: replication.state(),
             mastership: ArcSwapOption::empty(),
             mastership_changed: Default::default(),
@@ -128,7 +132,7 @@ impl Broker {
             store_host,
             store,
             replication,
-            catalog: Arc::new(catalog),
+            catalog,
             deleting: tokio::sync::Mutex::default(),
             undeleting: tokio::sync::Mutex::default(),
             clients: Arc::default(),
@@ -307,12 +311,12 @@ impl Broker {
     /// it has had a message.
     pub fn has_queue(&self, topic: &str, queue_id: i32) -> bool {
         if light_queue::is_light(topic) && self.config.serves_light_queues() {
-            return self.store.queue_bounds(topic, queue_id).is_some();
+            return self.queues.get(topic, queue_id).bounds().is_some();
         }
         let settings = self.catalog.settings();
         let Some(config) = settings.topics.config(topic) else { return false };
         let queues = 0..config.read_queue_nums.max(config.write_queue_nums);
-        queues.contains(&queue_id) || self.store.queue_bounds(topic, queue_id).is_some()
+        queues.contains(&queue_id) || self.queues.get(topic, queue_id).bounds().is_some()
     }
 
     /// The id under which clients and nameservers know this replica: 0 while it is the master.

@@ -5,12 +5,12 @@
 //! crate ([`ClientLinks`], [`Peers`]). Only the top-level modules are public, and each lists what it offers.
 //!
 //! - `broker` is the state that operations share, and says what this replica may do in its role.
-//! - `operation`, `error` say who calls an operation, and what comes of it.
+//! - `operation` says who calls an operation, and what comes of it.
 //! - `links` has the two traits through which the crate reaches clients and other brokers.
 //! - `produce` has sends, messages that consumers send back, recalls, ends of transactions.
 //! - `consume` has pulls, pops, their receipts, consumer offsets, lite topics. `consume/skips` is the one place at
 //!   which a group goes on without a delivery, and `consume/unread` keeps the log for those that are behind.
-//! - `packs` serves the messages that have outlived their file of the log.
+//! - `packs` lists the messages that have outlived their file of the log. The crate `queues` reads them.
 //! - `append` appends and confirms what the broker itself writes.
 //! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
 //!   stopped (S13).
@@ -20,20 +20,13 @@
 //! - `settings` changes topics, groups and users, and deletes topics. The crate `catalog` owns all tables.
 //! - `clients` knows the connected producers and consumers, and their subscriptions.
 //! - `filter` evaluates tags and SQL92 expressions.
-//! - `quotas` limits what small requests can make the broker do.
-//! - `counters` counts the traffic for RocketMQ's tools and for Prometheus.
-//! - `config` has the keys of the broker's file.
 
 #![warn(unreachable_pub)]
 
 mod append;
 mod broker;
 pub mod clients;
-pub mod config;
 pub mod consume;
-pub mod counters;
-pub mod disk_space;
-mod error;
 pub mod filter;
 mod limit;
 mod links;
@@ -42,13 +35,15 @@ mod operation;
 pub mod packs;
 pub mod produce;
 mod promotion;
-mod quotas;
 pub mod settings;
 mod tasks;
 pub mod trace;
 pub mod waiting;
 
+use config::{error, quotas};
+
 pub use broker::{Broker, LONGEST_DISPATCH, Parts};
+pub use config::{self, counters, disk_space};
 pub use error::{OperationError, group_missing, topic_missing};
 pub use links::{ClientLinks, Peers, Question};
 pub use mastership::Mastership;

@@ -130,9 +130,9 @@ impl Broker {
     /// checks those that were committed since, after the revision `until`. Returns whether any was too high.
     fn clamp_offsets(&self, until: u64) -> bool {
         let limit = |topic: &str, queue_id, offset: i64| {
-            let (min, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+            let (min, end) = self.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
             let own = self.first_appended(topic, queue_id, offset).unwrap_or(end);
-            if offset > end { own.min(self.store.corrected(topic, queue_id, (min, end))) } else { own }
+            if offset > end { own.min(self.queues.get(topic, queue_id).corrected((min, end))) } else { own }
         };
         // The limits come from the queues' files. Read these for a copy, because all pulls wait for the table's lock.
         let (mut copy, lowered) = (self.catalog.read(Progress::clone), RefCell::new(BTreeMap::new()));
@@ -168,9 +168,10 @@ impl Broker {
             false if !self.is_master() => return None,
             false => self.opened_at,
         };
-        let (min, max) = self.store.queue_bounds(topic, queue_id)?;
+        let queue = self.queues.get(topic, queue_id);
+        let (min, max) = queue.local_bounds()?;
         let is_new = |at: i64| {
-            let entries = self.store.entries(topic, queue_id, at, 1).unwrap_or_default();
+            let entries = queue.local_entries(at, 1).unwrap_or_default();
             entries.first().is_some_and(|it| it.is_pre_blank() || it.offset >= start)
         };
         let mut first = offset.min(max);
@@ -183,7 +184,7 @@ impl Broker {
     /// Where this mastership goes on with a queue that an earlier one has read up to `known`. That may be beyond the
     /// queue's end at the promotion.
     pub(crate) fn resume_at(&self, topic: &str, queue_id: i32, known: Option<i64>) -> i64 {
-        let (min, end) = self.store.queue_bounds(topic, queue_id).unwrap_or((0, 0));
+        let (min, end) = self.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
         let own = known.and_then(|it| self.first_appended(topic, queue_id, it));
         own.or(known).map_or(min, |it| it.min(end).max(min))
     }

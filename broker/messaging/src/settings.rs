@@ -5,7 +5,6 @@ pub(crate) mod declaration;
 pub(crate) mod deletions;
 mod lite_expiry;
 pub(crate) mod on_demand;
-mod system;
 mod undeletions;
 mod unread;
 

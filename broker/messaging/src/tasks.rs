@@ -6,7 +6,7 @@ use crate::produce::deduplication;
 use crate::settings::declaration;
 use crate::waiting::{delay, pop, retry_transfer, timers, transactions};
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use node::clock::monotonic_ms;
 use proto::topic::TIMER_TOPIC;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ impl Broker {
             deduplication::run(self.clone(), stop.clone()).boxed(),
             group_facts::run(self.clone(), stop.clone()).boxed(),
             declaration::run(self.clone(), stop.clone()).boxed(),
-            crate::packs::load::run(self.clone(), stop.clone()).boxed(),
+            load_packs(self.clone(), stop.clone()).boxed(),
             wake_readers(self.clone(), stop.clone()).boxed(),
         ]
     }
@@ -55,4 +55,17 @@ async fn wake_readers(broker: Arc<Broker>, stop: CancellationToken) {
             broker.held_pops.grown(&queue.topic, queue.queue_id);
         }
     }
+}
+
+/// Loads the blocks of packs that reads have asked for, and wakes the readers.
+async fn load_packs(broker: Arc<Broker>, stop: CancellationToken) {
+    let wake = async {
+        loop {
+            for queue in broker.queues.loaded().await {
+                broker.held_pops.grown(&queue.topic, queue.queue_id);
+                broker.long_polling.grown(&queue);
+            }
+        }
+    };
+    stop.run_until_cancelled(join(broker.queues.load_blocks(), wake)).await;
 }

@@ -86,9 +86,9 @@ async fn restore(server: &Server, history: History, request: &RestoreTopicReques
     let from = settings.deleted_topics.get(topic).copied().unwrap_or(0);
     let mut copier = Copier { server, request, from, next: BTreeMap::new(), batch: Vec::new(), bytes: 0 };
     for pack in packs {
-        let index = broker.pack_index(&pack).await.map_err(|why| anyhow!(why))?;
+        let index = broker.queues.pack_index(&pack).await.map_err(|why| anyhow!(why))?;
         for entry in &index.blocks {
-            for (_, record) in &broker.block(&pack, entry).await.map_err(|why| anyhow!(why))?.messages {
+            for (_, record) in &broker.queues.pack_block(&pack, entry).await.map_err(|why| anyhow!(why))?.messages {
                 copier.add(&Record::decode(record)?).await?;
             }
         }
@@ -118,7 +118,7 @@ async fn restore(server: &Server, history: History, request: &RestoreTopicReques
 async fn prepare(broker: &Broker, wanted: TopicConfig) -> anyhow::Result<()> {
     let (name, queues) = (wanted.topic_name.clone(), wanted.read_queue_nums);
     broker.until_queues_are_complete().await;
-    let is_empty = broker.has_caught_up() && broker.readable_queues(&name).is_empty();
+    let is_empty = broker.has_caught_up() && broker.queues.ids(&name).is_empty();
     ensure!(is_empty, "topic {name} has messages: choose another name, or delete it");
     broker.change(vec![Change::CreateTopic(wanted)]).await?;
     let has = broker.catalog.settings().topics.config(&name).map_or(0, |it| it.read_queue_nums);

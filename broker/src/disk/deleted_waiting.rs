@@ -33,6 +33,6 @@ fn count(broker: &Broker) -> i64 {
     let levels = 1..=broker.delay_levels.max();
     progress.extend(levels.map(|level| (SCHEDULE_TOPIC, level - 1, Some(catalog.delay_offset(level)))));
     let lacking =
-        |(topic, queue_id, at): (_, _, Option<i64>)| Some(broker.store.queue_bounds(topic, queue_id)?.0 - at?);
+        |(topic, queue_id, at): (_, _, Option<i64>)| Some(broker.queues.get(topic, queue_id).bounds()?.0 - at?);
     progress.into_iter().filter_map(lacking).filter(|it| *it > 0).sum()
 }

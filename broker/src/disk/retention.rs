@@ -365,7 +365,7 @@ fn forget_expired_lite_topics(broker: &Broker) {
     }
     let settings = broker.catalog.settings().clone();
     let read = broker.subscribed_light_queues();
-    let is_empty = |queue: &str| broker.store.queue_bounds(queue, light_queue::QUEUE_ID).is_none_or(|it| it.0 >= it.1);
+    let is_empty = |queue: &str| broker.queues.get(queue, light_queue::QUEUE_ID).bounds().is_none_or(|it| it.0 >= it.1);
     let mut expired = broker.catalog.read(|progress| progress.offsets().topics());
     expired.retain(|it| light_queue::is_light(it) && !read.contains(it.as_str()) && is_empty(it));
     if !expired.is_empty() {

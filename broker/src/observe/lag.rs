@@ -69,11 +69,10 @@ pub(super) fn sample(broker: &Broker, at_ms: i64) -> BTreeMap<String, u32> {
         ((group.clone(), topic.clone()), sample)
     };
     let of_topic = |topic: Arc<str>| {
-        let queues = broker.store.queues_with_messages(&topic).into_iter();
-        let written = queues.filter_map(|id| broker.store.queue_bounds(&topic, id)).map(|(_, end)| end).sum();
+        let written = broker.queues.ids(&topic).into_iter().map(|id| broker.queues.get(&topic, id).end()).sum();
         ((String::new(), topic.to_string()), FlowSample { at_ms, written, consumed: written, is_offline: false })
     };
-    let topics = broker.store.topics_with_messages("").into_iter().filter(|it| !light_queue::is_light(it));
+    let topics = broker.queues.local_topics("").into_iter().filter(|it| !light_queue::is_light(it));
     let flows = all.iter().map(flow).chain(topics.take(MOST).map(of_topic)).collect();
     broker.statistics.flows.lock().add(flows);
     let mut groups = BTreeMap::new();
@@ -109,7 +108,7 @@ pub(crate) fn age_ms(broker: &Broker, group: &str, topic: &str) -> i64 {
 fn of(broker: &Broker, group: &str, topic: &str, now: i64) -> Lag {
     let mut lag = Lag { topic: topic.to_owned(), group: group.to_owned(), ..Lag::default() };
     for (queue_id, at) in crate::remoting::groups::progress(broker, group, topic).into_iter().flatten() {
-        let age_ms = |offset| now - broker.time_not_after(topic, queue_id, offset).unwrap_or(now);
+        let age_ms = |offset| now - broker.queues.get(topic, queue_id).time_not_after(offset).unwrap_or(now);
         lag.written += at.broker_offset;
         if at.lag() > 0 {
             lag.messages += at.lag();

@@ -79,7 +79,7 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
 /// The number of waiting messages for each delay level that has a queue.
 fn waiting(broker: &Broker) -> Vec<(Labels, f64)> {
     let of = |level: i32| {
-        let (_, end) = broker.store.queue_bounds(SCHEDULE_TOPIC, level - 1)?;
+        let (_, end) = broker.queues.get(SCHEDULE_TOPIC, level - 1).bounds()?;
         let left = end - broker.catalog.delay_offset(level);
         Some((vec![("level", level.to_string())], left.max(0) as f64))
     };

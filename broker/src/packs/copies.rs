@@ -10,12 +10,12 @@ use archive::Shelf;
 use catalog::Pack;
 use futures_util::FutureExt;
 use messaging::Broker;
-use messaging::packs::format::INDEX;
 use node::clock::monotonic_ms;
 use proto::Millis;
 use proto::code::{request, response};
 use proto::header::ReadPackRequest;
 use proto::remoting::Frame;
+use queues::pack_format::INDEX;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ struct NoCopy;
 
 /// Whether this replica lacks messages that it would have to serve as the master. It then joins no SyncStateSet.
 pub(crate) fn lacks_any(broker: &Broker, shelves: &Shelves) -> bool {
-    broker.pack_table().all().any(|it| !has_log_of(broker, it) && shelves.lacks(it) && !shelves.is_nowhere(it))
+    broker.queues.pack_table().all().any(|it| !has_log_of(broker, it) && shelves.lacks(it) && !shelves.is_nowhere(it))
 }
 
 /// A replica has the log up to a pack before it has the list with it.
@@ -60,7 +60,7 @@ impl Keeper {
             self.folders = Some(names.into_iter().map(|it| (it, None)).collect());
         }
         let mut lacking: Vec<_> =
-            server.broker.pack_table().all().filter(|it| server.shelves.lacks(it)).cloned().collect();
+            server.broker.queues.pack_table().all().filter(|it| server.shelves.lacks(it)).cloned().collect();
         lacking.sort_by_cached_key(|it| (server.shelves.is_nowhere(it), it.log.start));
         let (mut failure, mut has_copied) = (None, false);
         for pack in lacking {

@@ -8,13 +8,14 @@ use catalog::attributes::HOUR_MS;
 use catalog::{Pack, PackState};
 use futures_util::FutureExt;
 use messaging::consume::UnreadMessages;
-use messaging::packs::format::INDEX;
-use messaging::packs::{PackSource, cut, is_packable, listing};
+use messaging::packs::listing;
 use messaging::{Broker, Mastership, disk_space};
 use node::clock::{monotonic_ms, wall_ms};
 use node::task;
 use proto::Offset;
 use proto::release::PACK_FORMAT;
+use queues::pack_format::INDEX;
+use queues::{PackSource, cut, is_packable};
 use std::sync::Arc;
 use store::AgeOf;
 
@@ -57,7 +58,7 @@ impl Keeper {
         if topics.is_empty() {
             return Ok(false);
         }
-        let count = broker.pack_table().count() + topics.len();
+        let count = broker.queues.pack_table().count() + topics.len();
         ensure!(count <= MOST_PACKS, "this set has {MOST_PACKS} packs: let groups read on, or shorten a reserve.time");
         let (shelf, root) = (shelves.for_new_packs().await?, broker.config.root());
         task::blocking(move || store_format::raise(&root, PACK_FORMAT)).await??;
@@ -93,7 +94,8 @@ impl Keeper {
         let Ok(shelf) = shelves.for_new_packs().await else { return Ok(false) };
         let history = shelf.history().map(str::to_owned);
         let is_stray = |it: &&Arc<Pack>| it.history != history && !it.is_dropped() && !shelves.lacks(it);
-        let strays: Vec<_> = self.server.broker.pack_table().all().filter(is_stray).take(BATCH).cloned().collect();
+        let strays: Vec<_> =
+            self.server.broker.queues.pack_table().all().filter(is_stray).take(BATCH).cloned().collect();
         for pack in &strays {
             let (shelves, name) = (&*shelves, pack.name());
             self.note_folder(&Pack { history: history.clone(), ..Pack::clone(pack) });
@@ -120,7 +122,7 @@ impl Keeper {
             _ => false,
         };
         // The current list, because this round may have written a dropped pack anew.
-        let due: Vec<_> = self.server.broker.pack_table().all().filter(is_due).take(BATCH).cloned().collect();
+        let due: Vec<_> = self.server.broker.queues.pack_table().all().filter(is_due).take(BATCH).cloned().collect();
         for pack in &due {
             // Another history belongs to another life of the set, which may go on.
             let own = own.as_ref().filter(|it| pack.history.as_deref() == Some(it.id()));
@@ -148,7 +150,7 @@ fn to_pack(broker: &Broker, now_ms: i64) -> Vec<(String, Offset)> {
 }
 
 async fn drop_unneeded(broker: &Arc<Broker>, mastership: &Mastership, now_ms: i64) -> anyhow::Result<()> {
-    if broker.pack_table().is_empty() {
+    if broker.queues.pack_table().is_empty() {
         return Ok(());
     }
     let reader = broker.clone();
@@ -173,7 +175,7 @@ fn given_up(broker: &Broker) -> Option<Arc<Pack>> {
     if !config.clean_file_forcibly_enable || !disk_space::space(&config.root()).is_almost_full(&config) {
         return None;
     }
-    let table = broker.pack_table();
+    let table = broker.queues.pack_table();
     let oldest = table.all().filter(|it| it.history.is_none() && !it.is_dropped()).min_by_key(|it| it.log.start)?;
     tracing::warn!(topic = oldest.topic, "the disk is almost full: deleting the oldest pack (cleanFileForciblyEnable)");
     Some(oldest.clone())

@@ -6,8 +6,8 @@ use catalog::Pack;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use messaging::config::Config;
-use messaging::packs::PackSource;
 use parking_lot::Mutex;
+use queues::PackSource;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 

@@ -5,9 +5,9 @@ use archive::Shelf;
 use catalog::Pack;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use messaging::packs::cut;
-use messaging::packs::format::{FILTER_BYTES, FILTERS_IN_PART, INDEX, Index, keys_part};
 use node::task;
+use queues::cut;
+use queues::pack_format::{FILTER_BYTES, FILTERS_IN_PART, INDEX, Index, keys_part};
 use std::sync::Arc;
 use store::Store;
 

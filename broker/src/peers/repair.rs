@@ -223,6 +223,7 @@ async fn ask_uncompared(
             let changed: Vec<_> = own.iter().zip(&before).filter(|(own, its)| own != its).map(|it| *it.0).collect();
             changed.len() <= own.len() / 2 && changed.iter().all(|it| *it == 0)
         });
+        #[expect(clippy::disallowed_methods, reason = "it repairs the log")]
         let entries = store.entries(record.topic, record.queue_id, record.queue_offset, 1)?;
         let is_expected = entries.first().is_some_and(|it| (it.offset, it.size as u32) == (damage.offset, size));
         ensure!(has_header || (is_expected && has_before), "it has another message there");

@@ -184,7 +184,7 @@ impl<'a> Session<'a> {
 
     /// Such a replica must not join the SyncStateSet.
     fn lacks_packs(&mut self, shelves: &Shelves, applied: u64) -> bool {
-        let now = Some((self.broker.pack_table(), self.broker.store.min_offset()));
+        let now = Some((self.broker.queues.pack_table(), self.broker.store.min_offset()));
         if self.complete_with != now {
             self.complete_with = now.filter(|_| !lacks_any(self.broker, shelves));
         }

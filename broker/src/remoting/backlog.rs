@@ -47,12 +47,12 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
         readers.entry(topic).or_default().push(group);
     }
     let mut parts = Vec::new();
-    for topic in broker.readable_topics().iter().filter(|topic| !is_system_topic(topic)) {
-        let queues = broker.readable_queues(topic);
+    for topic in broker.queues.topics("").iter().filter(|topic| !is_system_topic(topic)) {
+        let queues = broker.queues.ids(topic);
         // A group without an offset in a queue begins at its first message.
         let behind = |committed: &BTreeMap<i32, i64>| {
             let in_queue = |id: &i32| {
-                let (first, end) = broker.readable_bounds(topic, *id)?;
+                let (first, end) = broker.queues.get(topic, *id).bounds()?;
                 Some(end - committed.get(id).map_or(first, |offset| first.max(*offset)).min(end))
             };
             queues.iter().filter_map(in_queue).sum()
@@ -80,8 +80,8 @@ fn reserved(broker: &Broker) -> Vec<BacklogPart> {
     let (settings, log_ms) = (broker.catalog.settings().clone(), broker.live().file_reserved_time as i64 * HOUR_MS);
     let topics = settings.topics.iter().filter(|it| reserved_ms(it).is_some_and(|ms| ms > log_ms));
     let of_topic = |topic: &str| {
-        let shown = |id| Some(broker.readable_bounds(topic, id)?.1 - broker.first_shown(topic, id));
-        part(BacklogKind::Reserved, topic, broker.readable_queues(topic).into_iter().filter_map(shown).sum())
+        let shown = |id| Some(broker.queues.get(topic, id).bounds()?.1 - broker.queues.get(topic, id).first_shown());
+        part(BacklogKind::Reserved, topic, broker.queues.ids(topic).into_iter().filter_map(shown).sum())
     };
     topics.map(|it| of_topic(&it.topic_name)).collect()
 }
@@ -96,9 +96,9 @@ fn is_retried_by_a_group(broker: &Broker, topic: &str) -> bool {
 
 fn waiting(broker: &Broker, mastership: &Mastership) -> Vec<BacklogPart> {
     let behind = |topic, queue_id, offset: i64| {
-        broker.store.queue_bounds(topic, queue_id).map_or(0, |(first, end)| (end - offset.max(first)).max(0))
+        broker.queues.get(topic, queue_id).bounds().map_or(0, |(first, end)| (end - offset.max(first)).max(0))
     };
-    let levels = broker.store.queues_with_messages(SCHEDULE_TOPIC).into_iter();
+    let levels = broker.queues.local_ids(SCHEDULE_TOPIC).into_iter();
     let delayed = levels.map(|id| behind(SCHEDULE_TOPIC, id, broker.catalog.delay_offset(id + 1))).sum();
     let timers = broker.catalog.timers(Clone::clone);
     let mut parts = vec![

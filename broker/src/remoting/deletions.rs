@@ -57,8 +57,8 @@ pub(super) fn undelete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame
             let remark = format!("this broker set keeps no deleted topic {}", proto::printable(&topic));
             return Err(refuse(response::TOPIC_NOT_EXIST, remark));
         }
-        let bounds = |queue_id| broker.readable_bounds(&topic, queue_id);
-        let queues = broker.readable_queues(&topic).into_iter().filter_map(bounds);
+        let bounds = |queue_id| broker.queues.get(&topic, queue_id).bounds();
+        let queues = broker.queues.ids(&topic).into_iter().filter_map(bounds);
         let messages = queues.map(|(min, end)| end - min).sum();
         let earlier = broker.catalog.settings().topics.deleted().of(&topic).count() as i64;
         Ok(success().with_header(&UndeleteTopicResponse { messages, earlier }))

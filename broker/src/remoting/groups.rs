@@ -179,7 +179,8 @@ pub(super) fn leave_out_unsubscribed(broker: &Broker, group: &str, topics: &mut 
 /// A group's progress in a topic; `None` if there is no such topic.
 pub(super) fn stats_of(broker: &Broker, group: &str, topic: &str) -> Option<ConsumeStats> {
     let row = |(queue_id, at): (i32, OffsetWrapper)| {
-        let last = (at.consumer_offset > 0).then(|| broker.time_not_after(topic, queue_id, at.consumer_offset - 1));
+        let last =
+            (at.consumer_offset > 0).then(|| broker.queues.get(topic, queue_id).time_not_after(at.consumer_offset - 1));
         (queue(broker, topic, queue_id), OffsetWrapper { last_timestamp: last.flatten().unwrap_or(0).max(0), ..at })
     };
     let offset_table = progress(broker, group, topic)?.into_iter().map(row).collect();
@@ -191,7 +192,7 @@ pub(super) fn stats_of(broker: &Broker, group: &str, topic: &str) -> Option<Cons
 pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<(i32, OffsetWrapper)>> {
     let (settings, committed) = (settings_of(broker, topic)?, broker.catalog.offsets_of(group, topic));
     let of_queue = |queue_id| {
-        let (min, max) = broker.readable_bounds(topic, queue_id).unwrap_or((0, 0));
+        let (min, max) = broker.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
         let next = committed.get(&queue_id).map_or(min, |it| min.max(*it)).max(0);
         let fetched = match broker.in_flight_in(group, topic, queue_id) {
             0 => broker.statistics.fetched.last_read(topic, group, queue_id).map_or(0, |it| it.start),

@@ -17,12 +17,12 @@ use proto::header::{
 };
 use proto::light_queue::{self, QUEUE_ID, wildcard};
 use proto::remoting::Frame;
+use queues::Queues;
 use serde::Serialize;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use store::Store;
 
 /// Most entries of a list in an answer.
 const MOST_LISTED: usize = 10_000;
@@ -60,8 +60,8 @@ pub(super) fn of_topic(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteTopicInfoRequest { parent_topic, lite_topic } = header(command)?;
     parent(&broker.catalog, &parent_topic)?;
     let (queue, all) = (queue(&parent_topic, &lite_topic)?, wildcard(&parent_topic).into());
-    let (min_offset, max_offset) = broker.store.queue_bounds(&queue, QUEUE_ID).unwrap_or_default();
-    let last_update_timestamp = store_time(&broker.store, &queue, max_offset - 1).unwrap_or(0);
+    let (min_offset, max_offset) = broker.queues.get(&queue, QUEUE_ID).bounds().unwrap_or_default();
+    let last_update_timestamp = store_time(&broker.queues, &queue, max_offset - 1).unwrap_or(0);
     let subscribers: Vec<_> = {
         let subscriptions = broker.lite_subscriptions();
         let readers = subscriptions.readers(&queue).chain(subscriptions.readers(&all)).take(MOST_LISTED);
@@ -106,7 +106,7 @@ pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Opt
     queues.extend(clients.flat_map(|(_, subscribed)| &subscribed.queues).map(ToString::to_string));
     drop(subscriptions);
     if LitePolicy::of(broker.catalog.settings().groups.get(group).map(Arc::as_ref)).is_wildcard {
-        queues.extend(broker.store.topics_with_messages(&wildcard(topic)).iter().map(ToString::to_string));
+        queues.extend(broker.queues.local_topics(&wildcard(topic)).iter().map(ToString::to_string));
     }
     queues.retain(|it| light_queue::is_of_parent(it, topic) && broker.has_queue(it, QUEUE_ID));
     Some(queues)
@@ -139,7 +139,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
     let offsets = named_queue.and_then(|queue| {
         let (_, at) = progress(broker, &group, &queue)?.pop()?;
         Some(OffsetWrapper {
-            last_timestamp: store_time(&broker.store, &queue, at.consumer_offset - 1).unwrap_or(0),
+            last_timestamp: store_time(&broker.queues, &queue, at.consumer_offset - 1).unwrap_or(0),
             ..at
         })
     });
@@ -172,12 +172,12 @@ struct Lag<'a> {
 
 fn lag<'a>(broker: &Broker, group: &str, queue: &'a str) -> Option<Lag<'a>> {
     let (_, at) = progress(broker, group, queue)?.pop().filter(|it| it.1.lag() > 0)?;
-    let earliest_unconsumed_timestamp = store_time(&broker.store, queue, at.consumer_offset).unwrap_or(-1);
+    let earliest_unconsumed_timestamp = store_time(&broker.queues, queue, at.consumer_offset).unwrap_or(-1);
     Some(Lag { lite_topic: light_queue::split(queue)?.1, lag_count: at.lag(), earliest_unconsumed_timestamp })
 }
 
-fn store_time(store: &Store, queue: &str, offset: i64) -> Option<i64> {
-    if offset < 0 { None } else { store.store_time(queue, QUEUE_ID, offset) }
+fn store_time(queues: &Queues, queue: &str, offset: i64) -> Option<i64> {
+    if offset < 0 { None } else { queues.get(queue, QUEUE_ID).local_time(offset) }
 }
 
 fn length(wanted: Option<i32>) -> usize {

@@ -8,11 +8,12 @@ use crate::wire::{Handled, header, json, later, refuse, success};
 use crate::{backup, packs};
 use archive::ArchiveError;
 use messaging::LongWork;
-use messaging::packs::{is_packable, usage};
+use messaging::packs::usage;
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
 use proto::header::{ReadPackRequest, RestoreTopicRequest, TopicStorageRequest};
 use proto::remoting::Frame;
+use queues::is_packable;
 use std::sync::Arc;
 
 /// Gives another replica a part of a pack in this replica's store.
@@ -43,7 +44,7 @@ pub(super) fn storage(server: &Arc<Server>, connection: &Arc<Connection>, comman
         return Ok(Reply::Now(json(&packs::watched_storage(server))));
     }
     blocking(&server.broker, LongWork::Statistics, connection, move |broker| {
-        let all = || broker.readable_topics().into_iter().chain(usage::watched(broker)).collect();
+        let all = || broker.queues.topics("").into_iter().chain(usage::watched(broker)).collect();
         let topics = request.topic.map_or_else(all, |topic| [Arc::from(&*topic)].into());
         Ok(json(&packs::storage(&asked, usage::measure(broker, &topics, retention::full_disk(broker)))))
     })

@@ -96,19 +96,22 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
     })
 }
 
-/// Lowers the offsets of a time to those that packs have.
+/// Finds the exact offsets of a time, where [`wanted_offsets`] has given the beginning of a pack.
 async fn search_packs(broker: &Broker, request: &ResetOffsetRequest, offsets: &mut Offsets) -> Result<(), Frame> {
+    if !broker.queues.has_packs(&request.topic) {
+        return Ok(());
+    }
     for (queue_id, offset) in offsets {
-        let packed =
-            broker.packed_offset_by_time(&request.topic, *queue_id, request.timestamp).await.map_err(refusal)?;
-        *offset = packed.map_or(*offset, |it| it.max(first_for(broker, request, *queue_id)));
+        let exact = broker.queues.get(&request.topic, *queue_id).offset_by_time(request.timestamp).await;
+        *offset = exact.map_err(refusal)?.max(first_for(broker, request, *queue_id));
     }
     Ok(())
 }
 
 /// A reset by time goes back to no message that `reserve.time` hides, unless the group has yet to read it.
 fn first_for(broker: &Broker, ResetOffsetRequest { group, topic, .. }: &ResetOffsetRequest, queue_id: i32) -> i64 {
-    let shown = broker.readable_bounds(topic, queue_id).map_or(0, |_| broker.first_shown(topic, queue_id));
+    let shown =
+        broker.queues.get(topic, queue_id).bounds().map_or(0, |_| broker.queues.get(topic, queue_id).first_shown());
     broker.catalog.offset(group, topic, queue_id).map_or(shown, |it| it.min(shown))
 }
 
@@ -145,10 +148,10 @@ fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offse
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
     existing_group(&broker.config, &broker.catalog.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
-    let bounds = |queue_id| broker.readable_bounds(topic, queue_id).unwrap_or((0, 0));
+    let bounds = |queue_id| broker.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
     let at_time = |queue_id| match *timestamp {
         ..0 => bounds(queue_id).1,
-        _ => broker.store.offset_by_time(topic, queue_id, *timestamp).max(first_for(broker, request, queue_id)),
+        _ => broker.queues.get(topic, queue_id).offset_not_after(*timestamp).max(first_for(broker, request, queue_id)),
     };
     let Some(queue_id) = request.queue_id.filter(|it| *it >= 0) else {
         return Ok((0..config.read_queue_nums).map(|queue_id| (queue_id, at_time(queue_id))).collect());
@@ -352,7 +355,7 @@ pub(super) fn correction(broker: &Broker, command: &Frame) -> HandledNow {
     let mut correction_offsets = Offsets::new();
     for group in groups.iter().filter(|it| !left_out.contains(it.as_str())) {
         for (queue_id, offset) in offsets_of(group) {
-            let (min, _) = broker.readable_bounds(topic, queue_id).unwrap_or((0, 0));
+            let (min, _) = broker.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
             if offset >= min {
                 let lowest = correction_offsets.entry(queue_id).or_insert(offset);
                 *lowest = offset.min(*lowest);

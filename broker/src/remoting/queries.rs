@@ -33,19 +33,20 @@ pub(super) fn by_key(server: &Arc<Server>, connection: &Arc<Connection>, command
     let most = if is_unique { MOST_UNIQUE } else { usize::try_from(request.max_num).unwrap_or(0).min(MOST) };
     let times = request.begin_timestamp..=request.end_timestamp;
     let (topic, key, in_times) = (request.topic.clone(), request.key.clone(), times.clone());
-    let query = move |broker: &Broker| broker.store.query(&topic, &key, most, MOST_BYTES, in_times).map_err(refusal);
+    let query =
+        move |broker: &Broker| broker.queues.local_by_key(&topic, &key, most, MOST_BYTES, in_times).map_err(refusal);
     let in_log = computed(&broker, LongWork::Queries, connection, query);
     later(async move {
         let found = in_log.await?;
         let bytes: usize = found.messages.iter().map(|it| it.len()).sum();
         let room = (most - found.messages.len(), MOST_BYTES.saturating_sub(bytes));
         let is_enough = room.0 == 0 || room.1 == 0 || (is_unique && !found.messages.is_empty());
-        if is_enough || broker.pack_table().live(&request.topic).next().is_none() {
+        if is_enough || !broker.queues.has_packs(&request.topic) {
             return with_key(&broker, found, Vec::new());
         }
         let in_packs = async {
             let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
-            broker.packed_by_key((&request.topic, &request.key), times, room).await
+            broker.queues.packed_by_key((&request.topic, &request.key), times, room).await
         };
         let packed = match found.messages.is_empty() {
             true => in_packs.await.map_err(refusal)?,
@@ -89,7 +90,7 @@ pub(super) fn by_id(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let broker = broker.clone();
     later(async move {
         let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
-        let packed = broker.packed_message_at(offset, topic.as_slice()).await.map_err(refusal)?;
+        let packed = broker.queues.packed_message_at(offset, topic.as_slice()).await.map_err(refusal)?;
         Ok(answer(&broker, &packed.ok_or(missing)?))
     })
 }

@@ -18,14 +18,9 @@ use proto::header::{
 use proto::queue_entry::QueueEntry;
 use proto::remoting::Frame;
 use std::sync::Arc;
-use store::Store;
 
 /// Most entries of a queue that an answer shows.
 const MOST_ENTRIES: i64 = 1_000;
-
-fn bounds(store: &Store, topic: &str, queue_id: i32) -> (i64, i64) {
-    store.queue_bounds(topic, queue_id).unwrap_or((0, 0))
-}
 
 /// Answers once the queues have every message that was acknowledged before the request.
 pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
@@ -35,7 +30,7 @@ pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, com
         return Ok(Reply::Now(success().with_header(&OffsetResponse { offset })));
     }
     let answer = move |broker: &Broker| {
-        success().with_header(&OffsetResponse { offset: bounds(&broker.store, &request.topic, request.queue_id).1 })
+        success().with_header(&OffsetResponse { offset: broker.queues.get(&request.topic, request.queue_id).end() })
     };
     let Some(end) = broker.undispatched() else { return Ok(Reply::Now(answer(broker))) };
     let broker = broker.clone();
@@ -47,8 +42,8 @@ pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, com
 
 pub(super) fn min_offset(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
-    let known = broker.readable_bounds(&request.topic, request.queue_id);
-    let offset = known.map_or(0, |_| broker.first_shown(&request.topic, request.queue_id));
+    let known = broker.queues.get(&request.topic, request.queue_id).bounds();
+    let offset = known.map_or(0, |_| broker.queues.get(&request.topic, request.queue_id).first_shown());
     Ok(success().with_header(&OffsetResponse { offset }))
 }
 
@@ -59,22 +54,22 @@ pub(super) fn offset_by_time(broker: &Arc<Broker>, command: &Frame) -> Handled {
     // `upper` is the message before the first newer one; 0 if all are newer.
     let upper = i64::from(boundary_type.is_some_and(|it| it.eq_ignore_ascii_case("upper")));
     let time = timestamp.saturating_add(upper);
-    let in_log = broker.store.offset_by_time(&topic, queue_id, time);
-    let shown = broker.readable_bounds(&topic, queue_id).map_or(0, |_| broker.first_shown(&topic, queue_id));
+    let queue = broker.queues.get(&topic, queue_id);
+    let shown = queue.bounds().map_or(0, |_| queue.first_shown());
     let answer = move |first: i64| success().with_header(&OffsetResponse { offset: (first.max(shown) - upper).max(0) });
-    if broker.pack_table().live(&topic).next().is_none() {
-        return Ok(Reply::Now(answer(in_log)));
+    // Without packs, that offset is exact.
+    let estimate = queue.offset_not_after(time);
+    if !broker.queues.has_packs(&topic) {
+        return Ok(Reply::Now(answer(estimate)));
     }
     let broker = broker.clone();
-    later(async move {
-        Ok(answer(broker.packed_offset_by_time(&topic, queue_id, time).await.map_err(refusal)?.unwrap_or(in_log)))
-    })
+    later(async move { Ok(answer(broker.queues.get(&topic, queue_id).offset_by_time(time).await.map_err(refusal)?)) })
 }
 
 pub(super) fn earliest_time(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetMinOffsetRequest = header(command)?;
-    let min = broker.first_shown(&request.topic, request.queue_id);
-    let timestamp = broker.time_not_after(&request.topic, request.queue_id, min).unwrap_or(-1);
+    let min = broker.queues.get(&request.topic, request.queue_id).first_shown();
+    let timestamp = broker.queues.get(&request.topic, request.queue_id).time_not_after(min).unwrap_or(-1);
     Ok(success().with_header(&GetEarliestMsgStoretimeResponse { timestamp }))
 }
 
@@ -83,9 +78,10 @@ pub(super) fn entries(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryConsumeQueueRequest = header(command)?;
     let QueryConsumeQueueRequest { topic, queue_id, index, count, consumer_group: group } = request;
     let missing = || refuse(response::SYSTEM_ERROR, format!("{queue_id}@{topic} is not exist!"));
-    let (min_queue_index, max_queue_index) = broker.store.queue_bounds(&topic, queue_id).ok_or_else(missing)?;
+    let (min_queue_index, max_queue_index) = broker.queues.get(&topic, queue_id).local_bounds().ok_or_else(missing)?;
     let count = i64::from(count).clamp(0, MOST_ENTRIES);
-    let entries = broker.store.entries(&topic, queue_id, index.max(min_queue_index), count).map_err(refusal)?;
+    let entries =
+        broker.queues.get(&topic, queue_id).local_entries(index.max(min_queue_index), count).map_err(refusal)?;
     let subscription_data = group.as_ref().and_then(|it| subscribed(broker, it, &topic));
     let offline = group.filter(|_| subscription_data.is_none()).map(|it| format!("{it}@{topic} is not online!"));
     let tags = subscription_data.as_ref().and_then(tags);

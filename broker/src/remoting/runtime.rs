@@ -90,7 +90,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
 /// For each delay level that has a queue: the offset up to which it is delivered, and the end of the queue.
 fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
     for level in 1..=broker.delay_levels.max() {
-        let Some((_, end)) = broker.store.queue_bounds(SCHEDULE_TOPIC, level - 1) else { continue };
+        let Some((_, end)) = broker.queues.get(SCHEDULE_TOPIC, level - 1).bounds() else { continue };
         let delivered = broker.catalog.delay_offset(level);
         put(table, &format!("scheduleMessageOffset_{level}"), format!("{delivered},{end}"));
     }
@@ -102,7 +102,7 @@ fn put_timers(broker: &Broker, table: &mut BTreeMap<String, String>) {
     let behind = waiting::timers_delivered_before(broker, now).map_or(0, |it| now - it);
     let read_to = broker.catalog.timers(|timers| timers.read_to);
     let waiting: u64 = broker.catalog.timers(|timers| timers.waiting.values().sum());
-    let end = broker.store.queue_bounds(TIMER_TOPIC, 0).map_or(0, |it| it.1);
+    let end = broker.queues.get(TIMER_TOPIC, 0).bounds().map_or(0, |it| it.1);
     put(table, "timerReadBehind", behind / 1000);
     put(table, "timerOffsetBehind", (end - read_to).max(0));
     put(table, "timerCongestNum", waiting);

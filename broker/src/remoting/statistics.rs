@@ -73,8 +73,8 @@ pub(super) fn time_span(broker: &Broker, command: &Frame) -> HandledNow {
     check_asked_name(&group)?;
     let queues = settings_of(broker, &topic).map(|it| it.write_queue_nums);
     let span = |queue_id| {
-        let (min, max) = broker.readable_bounds(&topic, queue_id).unwrap_or((0, 0));
-        let time = |offset| broker.time_not_after(&topic, queue_id, offset);
+        let (min, max) = broker.queues.get(&topic, queue_id).bounds().unwrap_or((0, 0));
+        let time = |offset| broker.queues.get(&topic, queue_id).time_not_after(offset);
         let next = broker.catalog.offset(&group, &topic, queue_id).unwrap_or(0).max(min);
         let first = time(min).unwrap_or(-1);
         QueueTimeSpan {

@@ -232,8 +232,8 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let mut table = TopicStatsTable { topic_put_tps, ..Default::default() };
     let queues = config.read_queue_nums.max(config.write_queue_nums);
     for queue_id in (0..queues).chain(queues_from(broker, &topic, queues)) {
-        let (min, max) = broker.readable_bounds(&topic, queue_id).unwrap_or((0, 0));
-        let last = if max > min { broker.time_not_after(&topic, queue_id, max - 1) } else { None };
+        let (min, max) = broker.queues.get(&topic, queue_id).bounds().unwrap_or((0, 0));
+        let last = if max > min { broker.queues.get(&topic, queue_id).time_not_after(max - 1) } else { None };
         let offset = TopicOffset {
             last_update_timestamp: last.unwrap_or(0).max(0),
             max_offset: max.max(0),
@@ -246,7 +246,7 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
 
 /// The queues from `first` on that still have messages. Consumers no longer read them after the topic got fewer queues.
 pub(super) fn queues_from(broker: &Broker, topic: &str, first: i32) -> impl Iterator<Item = i32> + use<> {
-    broker.readable_queues(topic).into_iter().filter(move |it| *it >= first)
+    broker.queues.ids(topic).into_iter().filter(move |it| *it >= first)
 }
 
 pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue {

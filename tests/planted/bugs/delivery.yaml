@@ -22,7 +22,7 @@
   test: remoting::tests::unread::a_message_stays_until_its_group_has_consumed_it
   edits:
     - file: broker/src/disk/retention.rs
-      sound: UnreadMessages::with_packs_below(broker, packs_count_below(broker, needed_from)).first_position()
+      sound: unread.first_position()
       faulty: Offset::MAX
 
 - name: DeadLettersExpire

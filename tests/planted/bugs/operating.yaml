@@ -86,26 +86,26 @@
 
 - name: DLedgerBrokersAllLead
   what: each broker of a DLedger group is a master of its own
-  test: config::dledger::tests::four_lines_are_enough
+  test: keys::dledger::tests::four_lines_are_enough
   edits:
-    - file: broker/messaging/src/config/dledger.rs
+    - file: broker/config/src/keys/dledger.rs
       sound: self.enable_controller_mode || self.enable_dledger_commit_log
       faulty: self.enable_controller_mode
 
 - name: ReplicaIsNamedAfterItsHost
   what: replicas without a brokerName each form a set of their own
-  test: config::tests::a_broker_without_controllers_is_named_after_its_host
+  test: keys::tests::a_broker_without_controllers_is_named_after_its_host
   edits:
-    - file: broker/messaging/src/config.rs
+    - file: broker/config/src/keys.rs
       after: pub fn named(
       sound: self.fixed_role().is_some_and(FixedRole::is_master)
       faulty: 'true'
 
 - name: RocksDbStoreTypeIsIgnored
   what: a broker starts with storeType=defaultRocksDB
-  test: config::tests::each_mistake_names_the_key_and_the_cure
+  test: keys::tests::each_mistake_names_the_key_and_the_cure
   edits:
-    - file: broker/messaging/src/config/problem.rs
+    - file: broker/config/src/keys/problem.rs
       sound: self.store_type != "default"
       faulty: 'false'
 
@@ -255,7 +255,7 @@
   what: one message makes more light queues than the broker allows
   test: quotas::coming_queues::tests::a_name_counts_until_its_queue_exists_or_for_an_hour
   edits:
-    - file: broker/messaging/src/quotas/coming_queues.rs
+    - file: broker/config/src/quotas/coming_queues.rs
       sound: 'self.0.len() + new.len() <= room'
       faulty: 'room > 0'
 
@@ -654,7 +654,7 @@
   test: remoting::tests::new_groups::beside_an_undeclared_set_a_new_group_reads_a_young_history_and_no_other
   edits:
     - file: broker/messaging/src/consume/new_groups.rs
-      sound: 'warm_beginning(&broker.store, topic, queue_id).is_some()'
+      sound: 'warm_beginning(&broker.store, queue).is_some()'
       faulty: 'true'
 
 - name: OutageHidesFirstMessages

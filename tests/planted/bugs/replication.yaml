@@ -554,9 +554,9 @@
 
 - name: StrictKeyEndsDoubleWrite
   what: with allAckInSyncStateSet a SYNC_MASTER ignores inSyncReplicas
-  test: config::tests::keys_for_controllers_do_not_weaken_a_double_write_and_are_named
+  test: keys::tests::keys_for_controllers_do_not_weaken_a_double_write_and_are_named
   edits:
-    - file: broker/messaging/src/config/acknowledgement.rs
+    - file: broker/config/src/keys/acknowledgement.rs
       sound: "!counts_copies"
       faulty: "true"
 

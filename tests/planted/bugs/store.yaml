@@ -357,7 +357,7 @@
   what: a volume of the consume queues fills without a warning
   test: disks::a_disk_of_the_queues_alone_has_the_same_thresholds
   edits:
-    - file: broker/messaging/src/disk_space.rs
+    - file: broker/config/src/disk_space.rs
       after: 'config.root(),'
       sound: 'queue_folder(config)'
       faulty: 'config.root()'

@@ -21,7 +21,7 @@
   test: remoting::tests::transactions::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
   edits:
     - file: broker/messaging/src/produce/end_transaction.rs
-      sound: '!transactions::may_be_given_up(store, position)'
+      sound: '!transactions::may_be_given_up(broker, position)'
       faulty: 'true'
 
 - name: ChangedHalfMessageIsCommitted
@@ -280,8 +280,8 @@
   test: remoting::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
   edits:
     - file: broker/messaging/src/consume/pop/read.rs
-      sound: 'new_groups::first_offset(broker, topic, *queue_id)'
-      faulty: 'broker.store.queue_bounds(topic, *queue_id).map_or(0, |it| it.1)'
+      sound: 'broker.queues.get(topic, *queue_id).first()'
+      faulty: 'broker.queues.get(topic, *queue_id).end()'
 
 - name: LateDeletionTakesNewLightMessages
   what: a deletion that is finished late deletes what a light queue has got since
@@ -345,7 +345,7 @@
   test: remoting::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
   edits:
     - file: broker/messaging/src/waiting/timers/advance.rs
-      sound: 'matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None))'
+      sound: 'matches!(broker.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None))'
       faulty: 'false'
 
 - name: ActingSlaveMovesConsumers
@@ -474,8 +474,8 @@
   test: left_behind::a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open
   edits:
     - file: broker/messaging/src/waiting/transactions.rs
-      sound: 'broker.store.queue_bounds(TRANS_HALF_TOPIC, 0)'
-      faulty: 'broker.store.queue_bounds(TRANS_HALF_TOPIC, 0).filter(|_| broker.is_master())'
+      sound: 'broker.queues.get(TRANS_HALF_TOPIC, 0).bounds()'
+      faulty: 'broker.queues.get(TRANS_HALF_TOPIC, 0).bounds().filter(|_| broker.is_master())'
 
 - name: ChecksOverflowProducer
   what: a producer drops checks, and their transactions are never decided

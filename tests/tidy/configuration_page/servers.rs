@@ -32,7 +32,7 @@ impl Server {
         let broker = Server {
             program: Program::Broker,
             name: "mqbroker",
-            own: fields::of_server("broker/messaging/src/config.rs"),
+            own: fields::of_server("broker/config/src/keys.rs"),
             defaults: keys(&broker::Config::default()),
             is_live: broker::Config::is_read_anew,
             complaints: |file| complaints(file, |it: &broker::Config| it.problems().iter().map(text).collect()),

@@ -12,7 +12,7 @@ impl Broker {
     /// Stores where a group begins in a queue. A queue without messages gets an offset only while half of the table is
     /// free, because one request names all queues of a topic, and any group. False if there is none.
     pub(super) fn commit_first(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
-        let is_empty = self.readable_bounds(topic, queue_id).is_none_or(|(min, end)| min == end);
+        let is_empty = self.queues.get(topic, queue_id).bounds().is_none_or(|(min, end)| min == end);
         self.catalog.edit(|progress| {
             // Another consumer of the group may have begun meanwhile. A later offset would skip its messages.
             let has_begun = progress.offsets().get(group, topic, queue_id).is_some();
@@ -29,8 +29,8 @@ impl Broker {
         let inherited = self.own_mastership().map_or(0, |mastership| mastership.log_end);
         let undispatched = self.store.dispatch_behind().max(inherited - self.store.dispatched_offset());
         let coming = undispatched / MIN_SIZE as i64;
-        let (min, end) = self.store.known_bounds(topic, queue_id);
-        let kept = match self.store.corrected(topic, queue_id, (min, end)) {
+        let (min, end) = self.queues.get(topic, queue_id).local_known_bounds();
+        let kept = match self.queues.get(topic, queue_id).corrected((min, end)) {
             // The queue has been numbered from 0 again since.
             first if first < end && offset > end + coming => first,
             _ => offset.min(end + coming),

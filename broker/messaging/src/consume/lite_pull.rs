@@ -31,7 +31,7 @@ pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
     if broker.clients.lock().consumers(group).is_none_or(|it| it.consume_type != "CONSUME_ACTIVELY") {
         return offset;
     }
-    let (min, _) = broker.readable_bounds(topic, queue_id).unwrap_or_default();
+    let (min, _) = broker.queues.get(topic, queue_id).bounds().unwrap_or_default();
     // What has expired since an earlier commit has passed it.
     let passed = broker.catalog.offset(group, topic, queue_id).map_or(0, |stored| stored.min(min));
     let Some(tags) = common_tags(broker, group, topic) else { return offset.max(passed) };
@@ -39,9 +39,9 @@ pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
     let known = broker.unwanted.lock().end(&queue, &tags, offset);
     let mut next = known.unwrap_or(offset).max(passed);
     let until = next.saturating_add(MOST_ENTRIES);
-    let in_log = broker.store.queue_bounds(topic, queue_id).map_or(0, |it| it.0);
+    let in_log = broker.queues.get(topic, queue_id).local_bounds().map_or(0, |it| it.0);
     while (in_log..until).contains(&next) {
-        let entries = broker.store.entries(topic, queue_id, next, until - next).unwrap_or_default();
+        let entries = broker.queues.get(topic, queue_id).local_entries(next, until - next).unwrap_or_default();
         let unwanted = entries.iter().take_while(|it| !it.is_pre_blank() && !tags.wants(it.tags_code)).count();
         next += unwanted as i64;
         if unwanted == 0 || unwanted < entries.len() {

@@ -2,6 +2,7 @@
 //!
 //! A client regularly repeats which lite topics it reads. So a new master learns that, too.
 
+use crate::error::OperationError;
 use crate::limit::Limit;
 use crate::waiting::pop::table::GroupQueue;
 use crate::waiting::pop::waiting_pops::ANY_QUEUE;
@@ -38,6 +39,12 @@ impl LiteClient {
 #[error("too many lite topics: a client may read {quota}, and all clients of a broker {all}", all = MOST.get())]
 pub struct TooManyLiteTopics {
     pub quota: usize,
+}
+
+impl From<TooManyLiteTopics> for OperationError {
+    fn from(error: TooManyLiteTopics) -> OperationError {
+        OperationError::TooManyLiteTopics(error.to_string())
+    }
 }
 
 #[derive(Debug, Default)]

@@ -91,23 +91,19 @@ fn beginnings(broker: &Broker, group: &str, topic: &str) -> Vec<Beginning> {
     let queues = broker.catalog.settings().topics.config(topic).map_or(of_light_queue, |it| it.read_queue_nums);
     let since = wanted_since(broker, group, topic, queues);
     let of_queue = |queue_id| {
-        let first = broker.first_shown(topic, queue_id);
-        let wanted = broker.offset_not_after(topic, queue_id, since).max(first);
-        Beginning { first, wanted, is_young: warm_beginning(&broker.store, topic, queue_id).is_some() }
+        let queue = broker.queues.get(topic, queue_id);
+        let first = queue.first_shown();
+        let wanted = queue.offset_not_after(since).max(first);
+        Beginning { first, wanted, is_young: warm_beginning(&broker.store, queue).is_some() }
     };
     (0..queues).map(of_queue).collect()
-}
-
-/// The offset of a queue's first message, also before it has one.
-pub(super) fn first_offset(broker: &Broker, topic: &str, queue_id: i32) -> i64 {
-    let bounds = broker.readable_bounds(topic, queue_id);
-    bounds.map_or_else(|| broker.store.queue_begin(topic, queue_id), |(min, _)| min)
 }
 
 /// Lets a new group begin behind what `reserve.time` hides. With its first offset it would get all messages.
 pub(super) fn begin_behind_hidden(broker: &Broker, group: &str, topic: &str, queues: i32) {
     if broker.catalog.settings().topics.config(topic).and_then(catalog::attributes::reserved_ms).is_some() {
-        (0..queues).for_each(|id| _ = broker.commit_first(group, topic, id, broker.first_shown(topic, id)));
+        (0..queues)
+            .for_each(|id| _ = broker.commit_first(group, topic, id, broker.queues.get(topic, id).first_shown()));
     }
 }
 
@@ -118,8 +114,8 @@ fn wanted_since(broker: &Broker, group: &str, topic: &str, queues: i32) -> i64 {
     // A consumer that comes right after an outage may have subscribed before it, however long it has lasted.
     let promoted = broker.promoted_ms().filter(|it| subscribed < it + RECONNECTION as i64);
     let last_before = |queue_id| {
-        let next = broker.store.offset_by_time(topic, queue_id, promoted?);
-        broker.store.store_time(topic, queue_id, (next > 0).then(|| next - 1)?)
+        let next = broker.queues.get(topic, queue_id).local_offset_by_time(promoted?);
+        broker.queues.get(topic, queue_id).local_time((next > 0).then(|| next - 1)?)
     };
     let outage = (0..queues).filter_map(last_before).max();
     let elsewhere = reads_elsewhere_since(broker, &broker.catalog.settings(), group, topic);
@@ -140,7 +136,7 @@ fn created(broker: &Broker, group: &str) -> Option<i64> {
 /// For a consumer that chooses its beginning itself: the first message of a queue since its group was created. `None`
 /// for an old group.
 pub fn first_since_creation(broker: &Broker, queue: &GroupQueue) -> Option<i64> {
-    created(broker, &queue.group).map(|at| broker.offset_not_after(&queue.topic, queue.queue_id, at))
+    created(broker, &queue.group).map(|at| broker.queues.get(&queue.topic, queue.queue_id).offset_not_after(at))
 }
 
 /// Lets a consumer's group have all messages of the topics that it subscribes to before they exist. It may be away when
@@ -153,7 +149,7 @@ pub fn begin_in_missing_topics(broker: &Broker, consumer: &ConsumerData) {
     let topics = consumer.subscription_data_set.iter().take(MOST_SUBSCRIPTIONS).map(|it| &it.topic);
     let is_missing = |topic: &&String| settings.topics.get(topic).is_none() && validate_topic(topic).is_ok();
     for topic in topics.filter(is_missing).filter(|it| group_of(it).is_none()) {
-        let _has_room = broker.commit_first(group, topic, 0, first_offset(broker, topic, 0));
+        let _has_room = broker.commit_first(group, topic, 0, broker.queues.get(topic, 0).first());
     }
 }
 
@@ -183,9 +179,9 @@ pub(crate) fn begin_as_elsewhere(broker: &Broker, settings: &Settings, topics: &
             let Some(since) = reads_elsewhere_since(broker, settings, group, topic) else { continue };
             let _beginning = broker.new_groups.lock();
             for queue_id in 0..settings.topics.config(topic).map_or(0, |it| it.read_queue_nums) {
-                let wanted = broker.store.offset_by_time(topic, queue_id, since - DISCOVERY.get() as i64);
-                let _has_room =
-                    broker.commit_first(group, topic, queue_id, wanted.max(first_offset(broker, topic, queue_id)));
+                let queue = broker.queues.get(topic, queue_id);
+                let wanted = queue.offset_not_after(since - DISCOVERY.get() as i64);
+                let _has_room = broker.commit_first(group, topic, queue_id, wanted.max(queue.first()));
             }
         }
     }

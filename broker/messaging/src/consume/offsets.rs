@@ -54,7 +54,7 @@ async fn begin(
         if group_of(topic).is_none() && !broker.catalog.has_offsets(group, topic) {
             new_groups::begin(broker, group, topic, YoungQueues::OnlyNewMessages).await?;
         }
-        Some(new_groups::first_offset(broker, topic, *queue_id))
+        Some(broker.queues.get(topic, *queue_id).first())
     } else {
         if broker.is_master() && !is_brokers_group(group) && !light_queue::is_light(topic) {
             broker.first_pulls.lock().expect(&request);
@@ -72,21 +72,21 @@ async fn begin(
 /// Where a group without an offset starts in this queue. `None` if the client decides.
 fn first_offset(broker: &Broker, request: &GroupQueue) -> Option<i64> {
     let (group, topic, queue_id) = (&request.group, &request.topic, request.queue_id);
-    warm_beginning(&broker.store, topic, queue_id).or_else(|| missed(broker, group, topic, queue_id))
+    warm_beginning(&broker.store, broker.queues.get(topic, queue_id)).or_else(|| missed(broker, group, topic, queue_id))
 }
 
 /// The offset of a queue's first message, if the group has read other queues of the topic, and nothing since that
 /// message came. The client would begin at the queue's end, and skip what has arrived while the group was away.
 fn missed(broker: &Broker, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
-    let Broker { catalog, store, .. } = broker;
-    let time = |queue_id, offset| store.store_time(topic, queue_id, offset);
+    let Broker { catalog, queues, .. } = broker;
+    let time = |queue_id, offset| queues.get(topic, queue_id).local_time(offset);
     let mut others = catalog.offsets_of(group, topic);
-    others.retain(|queue_id, offset| *offset > store.queue_begin(topic, *queue_id));
+    others.retain(|queue_id, offset| *offset > queues.get(topic, *queue_id).origin());
     // What has expired is older than all that is there.
     let last_read = others.iter().map(|(queue_id, offset)| time(*queue_id, offset - 1).unwrap_or(i64::MIN)).max()?;
-    let (min, _) = broker.readable_bounds(topic, queue_id)?;
+    let (min, _) = queues.get(topic, queue_id).bounds()?;
     // A pack tells no exact time without being read.
-    let is_packed = store.queue_bounds(topic, queue_id).is_none_or(|in_log| min < in_log.0);
+    let is_packed = queues.get(topic, queue_id).local_bounds().is_none_or(|in_log| min < in_log.0);
     (is_packed || time(queue_id, min).is_some_and(|first| last_read < first)).then_some(min)
 }
 

@@ -2,6 +2,7 @@
 //! log decides.
 
 use proto::message::AT_PHYSICAL_OFFSET;
+use queues::Queue;
 use std::sync::OnceLock;
 use store::Store;
 
@@ -24,15 +25,15 @@ fn total() -> u64 {
 }
 
 /// The offset of a queue's first message. `None` if that has expired, or is likely not in memory.
-pub(crate) fn warm_beginning(store: &Store, topic: &str, queue_id: i32) -> Option<i64> {
-    let Some((min, max)) = store.queue_bounds(topic, queue_id) else { return Some(0) };
-    if min > store.queue_begin(topic, queue_id) {
+pub(crate) fn warm_beginning(store: &Store, queue: Queue<'_>) -> Option<i64> {
+    let Some((min, max)) = queue.local_bounds() else { return Some(0) };
+    if min > queue.origin() {
         return None;
     }
     if min == max {
         return Some(min);
     }
-    let first = store.get(topic, queue_id, min, 1, 1, &|_| true);
+    let first = queue.local_next(min);
     let at = first.messages.first().and_then(|it| physical_offset(it));
     at.is_none_or(|at| !is_cold(store.max_offset() - at)).then_some(min)
 }

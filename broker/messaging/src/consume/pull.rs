@@ -22,7 +22,6 @@ use crate::error::OperationError;
 use crate::filter::subscription::TAG;
 use crate::links::Commit;
 use crate::operation::{Caller, Eventual, Outcome};
-use crate::packs::read::Most;
 use crate::settings::on_demand::{group_to_create, is_light_group};
 use crate::trace::reads::Reader;
 use crate::waiting::pop::table::GroupQueue;
@@ -31,6 +30,7 @@ use check::{Checked, check};
 use node::clock::monotonic_ms;
 use proto::body::SubscriptionGroupConfig;
 use proto::{BrokerId, MASTER_ID, Millis};
+use queues::ReadLimit;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -237,7 +237,7 @@ impl Pull {
         if let Some(offset) = request.commit.filter(|offset| *offset >= 0 && !is_reset()) {
             self.commit(broker, offset);
         }
-        let end = || broker.store.queue_bounds(&self.topic, request.queue_id).map_or(0, |(_, end)| end);
+        let end = || broker.queues.get(&self.topic, request.queue_id).end();
         if !broker.is_master() || request.offset <= end() {
             if request.commit.is_none() {
                 let PullRequest { ref group, ref topic, queue_id, offset, .. } = *request;
@@ -280,7 +280,7 @@ impl Pull {
         // Ask this before the read, because the queue may get the message in between.
         let undispatched = broker.undispatched();
         let attempt = self.try_read(broker, self.request.offset);
-        if attempt.is_unread() && !broker.pack_table().is_empty() {
+        if attempt.is_unread() && !broker.queues.pack_table().is_empty() {
             return Eventual::later(self.read_after_block(broker.clone()));
         }
         let Some(end) = undispatched.filter(|_| matches!(attempt, ReadAttempt::Nothing { .. })) else {
@@ -296,10 +296,10 @@ impl Pull {
     /// Tools take an answer without messages for the end of the queue, so this one is refused if its pack stays away.
     async fn read_after_block(self, broker: Arc<Broker>) -> Result<Pulled, OperationError> {
         let PullRequest { queue_id, offset, .. } = self.request;
-        let _or_late =
-            tokio::time::timeout(BLOCK_WAIT, broker.until_block_is_tried(&self.topic, queue_id, offset)).await;
+        let queue = broker.queues.get(&self.topic, queue_id);
+        let _or_late = tokio::time::timeout(BLOCK_WAIT, queue.until_block_is_tried(offset)).await;
         let attempt = self.try_read(&broker, offset);
-        if attempt.is_unread() && broker.awaits_block(&self.topic, queue_id, offset) {
+        if attempt.is_unread() && queue.awaits_block(offset) {
             return Err(OperationError::Unavailable(
                 "these messages are in a pack that is not read yet; ask again".into(),
             ));
@@ -415,7 +415,7 @@ impl Pull {
             }
             ReadFrom::Moved(to) => to,
         };
-        let (min_offset, max_offset) = broker.readable_bounds(topic, *queue_id).unwrap_or((0, 0));
+        let (min_offset, max_offset) = broker.queues.get(topic, *queue_id).bounds().unwrap_or((0, 0));
         Some(Pulled {
             outcome: PullOutcome::Moved,
             cause: PullCause::Reset,
@@ -444,8 +444,8 @@ impl Pull {
         let others = OtherMembers::of(broker, self.caller.id(), &self.request.group, &self.topic, &self.filter);
         let found = others.read(&self.filter, offset, |filter| {
             let own = OwnRetries { filter, topic: &self.topic, group: &self.request.group };
-            let most = Most { messages: max_messages, bytes: max_bytes };
-            broker.read(&self.request.group, (&self.topic, self.request.queue_id, offset), most, &own)
+            let limit = ReadLimit { messages: max_messages, bytes: max_bytes };
+            broker.queues.get(&self.topic, self.request.queue_id).read(&self.request.group, offset, limit, &own)
         });
         let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
         let found_bytes = found.messages.iter().map(|it| it.len()).sum();

@@ -17,10 +17,10 @@ use proto::body::{BatchAck, BatchAckRequest};
 use proto::light_queue;
 use proto::pop::{ORDER_REVIVE_QUEUE, ReceiptHandle, marked_topic};
 use proto::topic::{is_brokers_group, validate_group};
+use queues::Queues;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use store::Store;
 
 /// Messages that one request may acknowledge.
 const MOST_IN_BATCH: usize = 100_000;
@@ -132,14 +132,7 @@ impl Mastership {
             if change(&broker, &pops, &message, hold, Changer::Consumer)?.0 != ReceiptOutcome::Done {
                 return Eventual::confirmed(&pops.tables, ()).wait().await;
             }
-            let entries = broker.store.entries(&queue.topic, queue.queue_id, message.offset, 1)?;
-            let offset = match entries.first() {
-                Some(entry) => Some(entry.offset),
-                None => {
-                    let packed = broker.load_packed_message(&queue.topic, queue.queue_id, message.offset).await?;
-                    packed.and_then(|it| super::page_cache::physical_offset(&it))
-                }
-            };
+            let offset = broker.queues.get(&queue.topic, queue.queue_id).position(message.offset).await?;
             let offset = offset.ok_or_else(|| OperationError::MessageMissing("the message has expired".into()))?;
             send_back::dead_letter(&broker, message.group.clone(), offset).await?;
             ack_one(&broker, &pops, &message)?;
@@ -179,7 +172,7 @@ impl Mastership {
 fn ack_one(broker: &Broker, pops: &Pops, message: &PoppedMessage) -> Result<(), OperationError> {
     let handle = handle(broker, &message.handle)?;
     let queue = popped_from(broker, message)?;
-    let (min, max) = broker.readable_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+    let (min, max) = broker.queues.get(&queue.topic, queue.queue_id).bounds().unwrap_or((0, 0));
     if !(min..=max).contains(&message.offset) {
         return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }
@@ -188,7 +181,7 @@ fn ack_one(broker: &Broker, pops: &Pops, message: &PoppedMessage) -> Result<(), 
         &broker.held_pops,
         pops,
         &queue,
-        &[receipt(&broker.store, pops, &queue, message.offset, &handle)],
+        &[receipt(&broker.queues, pops, &queue, message.offset, &handle)],
         &handle,
     );
     if outcomes.contains(&ReceiptOutcome::Unknown) && handle.revive_queue_id == ORDER_REVIVE_QUEUE {
@@ -230,10 +223,10 @@ fn ack_some(broker: &Broker, pops: &Pops, acks: &[BatchAck]) {
             invisible_ms: ack.invisible_time,
             revive_queue_id: ack.revive_queue_id,
         };
-        let (min, max) = broker.readable_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+        let (min, max) = broker.queues.get(&queue.topic, queue.queue_id).bounds().unwrap_or((0, 0));
         let offsets: Vec<i64> = offsets.into_iter().filter(|it| (min..=max).contains(it)).collect();
         // All were stored before they were popped together, so one look at the log tells who has issued the handle.
-        let Some(last) = offsets.last().map(|it| receipt(&broker.store, pops, &queue, *it, &handle)) else { continue };
+        let Some(last) = offsets.last().map(|it| receipt(&broker.queues, pops, &queue, *it, &handle)) else { continue };
         for some in offsets.chunks(MOST_AT_ONCE) {
             let receipts: Vec<Receipt> = some.iter().map(|offset| Receipt { offset: *offset, ..last }).collect();
             acknowledge(&broker.catalog, &broker.held_pops, pops, &queue, &receipts, &handle);
@@ -276,7 +269,7 @@ fn change(
 ) -> Result<(ReceiptOutcome, ReceiptHandle), OperationError> {
     let handle = handle(broker, &message.handle)?;
     let queue = popped_from(broker, message)?;
-    let (min, max) = broker.readable_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
+    let (min, max) = broker.queues.get(&queue.topic, queue.queue_id).bounds().unwrap_or((0, 0));
     if !(min..max).contains(&message.offset) {
         return Err(OperationError::MessageMissing(illegal_offset(&queue, message.offset, min, max)));
     }
@@ -285,7 +278,7 @@ fn change(
     let in_order = handle.revive_queue_id == ORDER_REVIVE_QUEUE;
     let (is_suspended, is_timed_by_consumer) = (time.is_suspended, changer == Changer::Consumer);
     let changed = InFlight { pop_time: now, visible_at, is_suspended, is_timed_by_consumer, ..InFlight::default() };
-    let receipt = receipt(&broker.store, pops, &queue, message.offset, &handle);
+    let receipt = receipt(&broker.queues, pops, &queue, message.offset, &handle);
     let outcome = pops.with_offset(&broker.catalog, &queue, |table, committed| {
         let committed = committed?;
         if in_order {
@@ -297,8 +290,8 @@ fn change(
     Ok((outcome.unwrap_or(ReceiptOutcome::Unknown), ReceiptHandle { invisible_ms, ..handle }))
 }
 
-fn receipt(store: &Store, pops: &Pops, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {
-    let stored = || store.store_time(&queue.topic, queue.queue_id, offset);
+fn receipt(queues: &Queues, pops: &Pops, queue: &GroupQueue, offset: i64, handle: &ReceiptHandle) -> Receipt {
+    let stored = || queues.get(&queue.topic, queue.queue_id).local_time(offset);
     Receipt { offset, pop_time: handle.pop_time, issuer: pops.issuer(handle.pop_time, stored) }
 }
 

@@ -4,7 +4,6 @@
 
 pub(crate) mod recent;
 
-use super::unread::expires_unread;
 use crate::broker::Broker;
 use crate::trace::reads::Reader;
 use crate::waiting::pop::table::GroupQueue;
@@ -12,6 +11,7 @@ use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::body::{SkipReason, Skipped};
 use proto::topic::is_system_group;
+use queues::expires_unread;
 use std::ops::Range;
 use store::{Gap, GapCause};
 

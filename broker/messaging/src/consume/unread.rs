@@ -8,7 +8,6 @@
 //!   abandoned under a broker without this rule does not fill the disk.
 
 use crate::broker::Broker;
-use crate::packs::is_packable;
 use crate::settings::existing_group;
 use crate::waiting::pop::retry_topics;
 use catalog::{Settings, attributes};
@@ -17,15 +16,14 @@ use proto::body::{LaggingGroup, TopicConfig};
 use proto::message::Record;
 use proto::topic::{group_of, is_system_group, retry_topic, split_key};
 use proto::{Offset, light_queue};
+use queues::{expires_unread, is_packable};
 use std::collections::BTreeMap;
-use store::{GapCause, Store, StoreError};
+use store::GapCause;
 
 /// A group is named once it is behind by this part of `fileReservedTime`. By default that is two days before it keeps
 /// the first file.
 const NAMED_FROM_PART: i64 = 3;
 const MOST_NAMED: usize = 10;
-/// Entries in one read, if a queue goes on with blank slots.
-const BLANK_BATCH: i64 = 4_096;
 
 /// What a group has not read of a topic.
 struct Unread {
@@ -53,18 +51,23 @@ impl UnreadMessages {
 
     /// Relies only on the packs of the files below `below`.
     pub fn with_packs_below(broker: &Broker, below: Offset) -> UnreadMessages {
-        let (store, settings, safe) = (&broker.store, broker.catalog.settings().clone(), broker.packs.safe.load_full());
+        let Broker { store, queues, .. } = broker;
+        let (settings, safe) = (broker.catalog.settings().clone(), broker.packs.safe.load_full());
         let only_in_log = |topic: &str, queue_id, offset: i64| {
-            let (min, _) = store.queue_bounds(topic, queue_id)?;
-            position_from(store, topic, queue_id, safe.first_unpacked(topic, queue_id, offset.max(min), below))
+            let (min, _) = queues.get(topic, queue_id).local_bounds()?;
+            queues.get(topic, queue_id).local_position_from(safe.first_unpacked(
+                topic,
+                queue_id,
+                offset.max(min),
+                below,
+            ))
         };
         let unread = |((topic, group), committed): ((String, String), BTreeMap<i32, i64>)| {
             let in_queue = |id| Some((id, first_unread(broker, &topic, id, committed.get(&id).copied())?));
             // No group can begin in a queue that a lower `readQueueNums` hides.
             let readable = settings.topics.config(&topic).map_or(i32::MAX, |it| it.read_queue_nums);
-            let queues = broker.readable_queues(&topic).into_iter();
-            let queues = queues.filter(|id| *id < readable || committed.contains_key(id));
-            let offsets: BTreeMap<i32, i64> = queues.filter_map(in_queue).collect();
+            let ids = queues.ids(&topic).into_iter().filter(|id| *id < readable || committed.contains_key(id));
+            let offsets: BTreeMap<i32, i64> = ids.filter_map(in_queue).collect();
             let positions = offsets.iter().filter_map(|(id, offset)| only_in_log(&topic, *id, *offset));
             let position = positions.min().unwrap_or(Offset::MAX);
             let stays = !offsets.is_empty() && !is_free_to_expire(broker, &settings, &topic, position);
@@ -75,15 +78,16 @@ impl UnreadMessages {
         let reserved = |config: &TopicConfig| {
             let (topic, ms) =
                 (&config.topic_name, attributes::reserved_ms(config).filter(|it| *it > store.reserved_ms())?);
-            let in_queue = |id| only_in_log(topic, id, store.offset_by_time(topic, id, wall_ms().saturating_sub(ms)));
-            Some((topic.clone(), store.queues_with_messages(topic).into_iter().filter_map(in_queue).min()?))
+            let in_queue =
+                |id| only_in_log(topic, id, queues.get(topic, id).local_offset_by_time(wall_ms().saturating_sub(ms)));
+            Some((topic.clone(), queues.local_ids(topic).into_iter().filter_map(in_queue).min()?))
         };
         let mut reserved: BTreeMap<_, _> = settings.topics.iter().filter_map(reserved).collect();
         // A new group may begin in any pack, and must find no hole behind it.
-        let packs = broker.pack_table();
+        let packs = broker.queues.pack_table();
         for topic in packs.topics() {
             let in_queue = |id| only_in_log(topic, id, packs.of_queue(topic, id).next()?.1.start);
-            if let Some(position) = store.queues_with_messages(topic).into_iter().filter_map(in_queue).min() {
+            if let Some(position) = queues.local_ids(topic).into_iter().filter_map(in_queue).min() {
                 reserved.entry(topic.to_owned()).and_modify(|it| *it = position.min(*it)).or_insert(position);
             }
         }
@@ -134,12 +138,6 @@ impl UnreadMessages {
     }
 }
 
-/// Whether the messages of a topic, or of a lite topic's parent, expire although a group has not read them.
-pub(crate) fn expires_unread(settings: &Settings, topic: &str) -> bool {
-    let topic = light_queue::parent(topic).unwrap_or(topic);
-    settings.topics.config(topic).is_some_and(attributes::expires_unread)
-}
-
 /// Only its message tells to which topic any other light queue belongs.
 fn is_free_to_expire(broker: &Broker, settings: &Settings, topic: &str, position: Offset) -> bool {
     let record = light_queue::is_light(topic).then(|| broker.store.record_at(position).ok().flatten()).flatten();
@@ -170,30 +168,9 @@ fn readers(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), B
 
 /// The offset of a group's next message of a queue. Without a committed offset that is the queue's first one.
 fn first_unread(broker: &Broker, topic: &str, queue_id: i32, committed: Option<i64>) -> Option<i64> {
-    let (min, end) = broker.readable_bounds(topic, queue_id)?;
+    let (min, end) = broker.queues.get(topic, queue_id).bounds()?;
     let next = committed.unwrap_or(0);
-    let gaps = broker.store.gaps_before(topic, queue_id, next, min);
+    let gaps = broker.queues.get(topic, queue_id).gaps_before(next, min);
     let is_left_behind = gaps.iter().any(|it| it.cause == GapCause::Expired);
     Some(next.max(min)).filter(|next| !is_left_behind && *next < end)
-}
-
-/// Where the log has a queue's first message from `offset` on. 0 if the queue cannot be read, so that all is kept.
-pub(crate) fn position_from(store: &Store, topic: &str, queue_id: i32, offset: i64) -> Option<Offset> {
-    try_position_from(store, topic, queue_id, offset).unwrap_or(Some(0))
-}
-
-pub(crate) fn try_position_from(
-    store: &Store,
-    topic: &str,
-    queue_id: i32,
-    mut offset: i64,
-) -> Result<Option<Offset>, StoreError> {
-    let mut count = 1;
-    loop {
-        let entries = store.entries(topic, queue_id, offset, count)?;
-        match entries.iter().find(|it| !it.is_pre_blank()) {
-            None if !entries.is_empty() => (offset, count) = (offset + entries.len() as i64, BLANK_BATCH),
-            entry => return Ok(entry.map(|it| it.offset)),
-        }
-    }
 }

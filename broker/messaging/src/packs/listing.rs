@@ -2,13 +2,14 @@
 
 use super::plan::Keepers;
 use crate::broker::Broker;
-use crate::consume::unread::{UnreadMessages, expires_unread, is_reader};
+use crate::consume::unread::{UnreadMessages, is_reader};
 use crate::disk_space;
 use crate::error::ChangeError;
 use crate::mastership::Mastership;
 use catalog::{CatalogError, NotReplicated, Pack, PackState, PackTable, attributes};
 use proto::Offset;
 use proto::topic::DLQ_PREFIX;
+use queues::expires_unread;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ pub fn change(
 /// Returns the list once this replica's disk has it. On a master, each possible successor has it then, too.
 pub async fn secure(broker: &Broker) -> Result<PackTable, ChangeError> {
     let mastership = broker.own_mastership();
-    let table = broker.pack_table();
+    let table = broker.queues.pack_table();
     let version = mastership.as_ref().map(|it| it.publish());
     let flushed = async { broker.store.wait_flushed(broker.store.max_offset()).await.is_ok() };
     if !broker.catalog.save_offsets(flushed).await {
@@ -49,7 +50,7 @@ pub async fn secure(broker: &Broker) -> Result<PackTable, ChangeError> {
 
 /// Hides the packs of a topic that is being deleted, as far as they begin before `below`.
 pub(crate) async fn hide(broker: &Broker, topic: &str, below: Offset) -> Result<(), ChangeError> {
-    if broker.pack_table().of(topic).next().is_none() {
+    if broker.queues.pack_table().of(topic).next().is_none() {
         return Ok(());
     }
     let mastership = broker.own_mastership().ok_or(NotReplicated::Deposed)?;
@@ -67,7 +68,7 @@ pub(crate) fn show(mastership: &Mastership, topic: &str, from: Offset) -> Result
 /// The packs that nobody needs any more. It reads the queues.
 pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
     // In this order: an undeletion changes the packs, then the offsets, then the settings.
-    let (table, log_min) = (broker.pack_table(), broker.store.min_offset());
+    let (table, log_min) = (broker.queues.pack_table(), broker.store.min_offset());
     let settings = broker.catalog.settings().clone();
     let mut unread = BTreeMap::<&str, BTreeMap<i32, i64>>::new();
     let all_unread = UnreadMessages::find(broker);

@@ -7,9 +7,9 @@ use catalog::attributes::{self, Limits};
 use catalog::{Pack, PackState};
 use proto::body::TopicStorage;
 use proto::light_queue;
+use queues::Queues;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use store::Store;
 
 /// So many runs of so many entries give the mean size of a queue's messages.
 const SAMPLES: i64 = 8;
@@ -18,7 +18,7 @@ const MOST_GROUPS: usize = 10;
 
 /// The topics that are measured all the time.
 pub fn watched(broker: &Broker) -> BTreeSet<Arc<str>> {
-    let (settings, table) = (broker.catalog.settings(), broker.pack_table());
+    let (settings, table) = (broker.catalog.settings(), broker.queues.pack_table());
     let set =
         settings.topics.iter().filter(|it| attributes::reserved_ms(it).is_some() || Limits::of(it).storage.is_some());
     let packed = table.topics().filter(|topic| table.of(topic).any(|it| !it.is_dropped()));
@@ -27,7 +27,7 @@ pub fn watched(broker: &Broker) -> BTreeSet<Arc<str>> {
 
 /// `full_disk` is the size of the store's disk, if that is almost full. The largest topic comes first.
 pub fn measure(broker: &Broker, topics: &BTreeSet<Arc<str>>, full_disk: Option<u64>) -> Vec<TopicStorage> {
-    let (settings, table) = (broker.catalog.settings().clone(), broker.pack_table());
+    let (settings, table) = (broker.catalog.settings().clone(), broker.queues.pack_table());
     let unread = (!table.is_empty()).then(|| UnreadMessages::find(broker));
     let mut groups = BTreeMap::<&str, Vec<String>>::new();
     for (topic, group, offsets) in unread.iter().flat_map(UnreadMessages::offsets) {
@@ -44,7 +44,7 @@ pub fn measure(broker: &Broker, topics: &BTreeSet<Arc<str>>, full_disk: Option<u
         let packs = |is_local| table.of(topic).filter(move |it| counts(it) && it.history.is_none() == is_local);
         TopicStorage {
             topic: topic.to_string(),
-            log_bytes: log_bytes(&broker.store, topic),
+            log_bytes: log_bytes(&broker.queues, topic),
             local_pack_bytes: packs(true).map(|it| it.bytes).sum(),
             archived_pack_bytes: packs(false).map(|it| it.bytes).sum(),
             reserve_hours: config.and_then(attributes::reserved_ms).map(|it| it / attributes::HOUR_MS),
@@ -63,14 +63,15 @@ pub fn measure(broker: &Broker, topics: &BTreeSet<Arc<str>>, full_disk: Option<u
     all
 }
 
-fn log_bytes(store: &Store, topic: &str) -> u64 {
+fn log_bytes(queues: &Queues, topic: &str) -> u64 {
     let of_queue = |queue_id| {
-        let (min, end) = store.queue_bounds(topic, queue_id).unwrap_or_default();
+        let (min, end) = queues.get(topic, queue_id).local_bounds().unwrap_or_default();
         let step = ((end - min) / SAMPLES).max(SAMPLE_ENTRIES);
         let starts = (min..end).step_by(step as usize);
-        let entries = starts.flat_map(|at| store.entries(topic, queue_id, at, SAMPLE_ENTRIES).unwrap_or_default());
+        let entries =
+            starts.flat_map(|at| queues.get(topic, queue_id).local_entries(at, SAMPLE_ENTRIES).unwrap_or_default());
         let sizes: Vec<_> = entries.map(|it| if it.is_pre_blank() { 0 } else { it.size.max(0) as u128 }).collect();
         (sizes.iter().sum::<u128>() * (end - min).max(0) as u128 / sizes.len().max(1) as u128) as u64
     };
-    store.queues_with_messages(topic).into_iter().map(of_queue).sum()
+    queues.local_ids(topic).into_iter().map(of_queue).sum()
 }

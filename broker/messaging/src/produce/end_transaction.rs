@@ -19,7 +19,7 @@ use proto::message::{Message, Record, parse_offset_message_id};
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 use proto::{Offset, properties};
 use std::time::Duration;
-use store::{LogSlice, Store, StoreError};
+use store::{LogSlice, StoreError};
 
 /// Longest wait until the half queue has a message.
 const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
@@ -80,7 +80,7 @@ impl Mastership {
             Some(Claim::Ended) => {
                 // The request that has ended it may still wait for the slaves.
                 require_confirmed(broker, broker.log_confirmed().await)?;
-                return ended_before(&broker.live(), &broker.store, request, end);
+                return ended_before(broker, request, end);
             }
             Some(Claim::Moving) | None => return Err(unknown(broker)),
         };
@@ -142,19 +142,14 @@ fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
 }
 
 /// Answers the end of a transaction that is not open. A commit fails if a master may have closed it undecided.
-fn ended_before(
-    config: &Config,
-    store: &Store,
-    request: &TransactionEnd,
-    end: CommitOrRollback,
-) -> Result<(), OperationError> {
+fn ended_before(broker: &Broker, request: &TransactionEnd, end: CommitOrRollback) -> Result<(), OperationError> {
     let position = request.position;
     if matches!(end, CommitOrRollback::Rollback) {
         return Ok(());
     }
     // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
-    with_half(config, store.record_at(position), request, |_| Ok(()))?;
-    if !transactions::may_be_given_up(store, position) {
+    with_half(&broker.live(), broker.store.record_at(position), request, |_| Ok(()))?;
+    if !transactions::may_be_given_up(broker, position) {
         return Ok(());
     }
     let advice = "if TRANS_CHECK_MAX_TIME_TOPIC has the message and consumers lack it, call resumeCheckHalfMessage";
@@ -174,7 +169,7 @@ async fn check_queue(broker: &Broker, request: &TransactionEnd) -> Result<(), Op
     if !broker.wait_dispatched(at + 1, LONGEST_DISPATCH).await {
         return Err(unknown(broker));
     }
-    let entries = broker.store.entries(TRANS_HALF_TOPIC, 0, request.half_offset, 1)?;
+    let entries = broker.queues.get(TRANS_HALF_TOPIC, 0).local_entries(request.half_offset, 1)?;
     if entries.first().is_some_and(|it| it.offset == at) {
         return Ok(());
     }

@@ -119,7 +119,7 @@ async fn packed(broker: &Broker, request: &FailedMessage) -> Result<Option<Bytes
         return Ok(None);
     }
     let topics: Vec<String> = broker.catalog.topics_of(&request.group).into_iter().collect();
-    broker.packed_message_at(request.offset, &topics).await
+    broker.queues.packed_message_at(request.offset, &topics).await
 }
 
 /// How often the message at `offset` was delivered again. If this is refused, the consumer sends the message itself.

@@ -83,7 +83,7 @@ impl Broker {
     /// check before, so sends to it do not wait until the slaves have a new master's settings.
     pub(crate) fn is_queue_replicated(&self, topic: &str, queue_id: i32, created: u64) -> bool {
         let epoch = self.role.borrow().master_epoch;
-        let has_message = || self.store.queue_bounds(topic, queue_id).is_some_and(|(min, end)| min < end);
+        let has_message = || self.queues.get(topic, queue_id).bounds().is_some_and(|(min, end)| min < end);
         self.catalog.is_replicated(created) && (self.catalog.is_inheritance_replicated(epoch) || has_message())
     }
 

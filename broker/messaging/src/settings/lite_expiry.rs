@@ -75,7 +75,7 @@ fn watched(broker: &Broker) -> Vec<Watched> {
     for parent in topics.filter(|it| light_queue::is_parent(it)) {
         let Some(minutes) = lite_expiration(parent) else { continue };
         let lifetime = minutes.max(LEAST_MINUTES) as Millis * MINUTE.get();
-        let names = broker.store.topics_with_messages(&light_queue::wildcard(&parent.topic_name));
+        let names = broker.queues.local_topics(&light_queue::wildcard(&parent.topic_name));
         all.extend(names.into_iter().filter_map(|name| Some(Watched { end: end(broker, &name)?, name, lifetime })));
     }
     all
@@ -83,7 +83,7 @@ fn watched(broker: &Broker) -> Vec<Watched> {
 
 /// `None` during another deletion, whose mark has to stay as it is.
 fn end(broker: &Broker, queue: &str) -> Option<i64> {
-    let (_, end) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID)?;
+    let (_, end) = broker.queues.get(queue, light_queue::QUEUE_ID).bounds()?;
     (!broker.catalog.settings().topics.is_being_deleted(queue)).then_some(end)
 }
 

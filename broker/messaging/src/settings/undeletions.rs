@@ -10,7 +10,6 @@
 use super::deletions::{DeletionError, finish_deletions};
 use super::unread::unread;
 use crate::broker::Broker;
-use crate::consume::unread::position_from;
 use crate::error::{ChangeError, OperationError};
 use crate::waiting::GroupQueue;
 use catalog::deleted_topics::DeletedTopic;
@@ -48,20 +47,18 @@ pub(super) fn keep(broker: &Broker, topic: &str, retry_topics: &[String]) -> Opt
 
 /// With the number of its unread messages.
 fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTopic, i64)> {
-    let Broker { catalog, store, .. } = broker;
+    let Broker { catalog, store, queues, .. } = broker;
     let settings = catalog.settings();
     let config = settings.topics.config(topic)?.clone();
     let unread = unread(broker, topic);
-    let in_log = |queue_id| store.queue_bounds(topic, queue_id).map_or(0, |it| it.0);
-    let positions = unread.iter().map(|it| (it.queue_id, it.offsets.start.max(in_log(it.queue_id))));
-    let positions = positions.filter_map(|(queue_id, offset)| position_from(store, topic, queue_id, offset));
-    let end = |queue_id| Some((queue_id, store.queue_bounds(topic, queue_id)?.1));
+    let positions = unread.iter().filter_map(|it| queues.get(topic, it.queue_id).local_position_from(it.offsets.start));
+    let end = |queue_id| Some((queue_id, queues.get(topic, queue_id).bounds()?.1));
     let modes = settings.modes.message_request_mode_map.get(topic);
     let deleted = DeletedTopic {
         config,
         modes: modes.into_iter().flat_map(|it| it.values().cloned()).collect(),
         offsets: catalog.groups_of(topic).into_iter().map(|it| (it.clone(), catalog.offsets_of(&it, topic))).collect(),
-        ends: broker.readable_queues(topic).into_iter().filter_map(end).collect(),
+        ends: broker.queues.ids(topic).into_iter().filter_map(end).collect(),
         retry_topics: Vec::new(),
         from: store.deleted_below(topic),
         first_unread: positions.fold(store.dispatched_offset(), Offset::min),
@@ -142,7 +139,7 @@ async fn restore_offsets(broker: &Broker, deleted: &DeletedTopic) -> Result<(), 
         let present = broker.catalog.offsets_of(group, topic);
         // In a queue without an offset it had read nothing.
         let unbegun = deleted.ends.keys().filter(|it| !offsets.contains_key(it) && present.contains_key(it));
-        let unbegun = unbegun.filter_map(|it| Some((*it, broker.readable_bounds(topic, *it)?.0)));
+        let unbegun = unbegun.filter_map(|it| Some((*it, broker.queues.get(topic, *it).bounds()?.0)));
         for (queue_id, offset) in offsets.iter().map(|(id, offset)| (*id, *offset)).chain(unbegun) {
             if !present.contains_key(&queue_id) || deleted.ends.get(&queue_id).is_some_and(|end| offset < *end) {
                 broker

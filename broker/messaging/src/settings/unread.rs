@@ -22,12 +22,12 @@ pub(super) fn unread(broker: &Broker, topic: &str) -> Vec<Unread> {
     let mut groups = broker.catalog.groups_of(topic);
     groups.retain(|it| is_reader(broker, &settings, it));
     let of_queue = |queue_id| {
-        let (min, end) = broker.readable_bounds(topic, queue_id)?;
+        let (min, end) = broker.queues.get(topic, queue_id).bounds()?;
         let offsets = groups.iter().map(|it| (broker.catalog.offset(it, topic, queue_id).unwrap_or(min), Some(it)));
         let (first, group) = offsets.min().unwrap_or((min, None));
         (first < end).then(|| Unread { queue_id, offsets: first.max(min)..end, group: group.cloned() })
     };
-    broker.readable_queues(topic).into_iter().filter_map(of_queue).collect()
+    broker.queues.ids(topic).into_iter().filter_map(of_queue).collect()
 }
 
 /// Refuses settings under which consumers would not get messages that producers have sent, or can send. A topic may
@@ -66,14 +66,14 @@ pub fn check_order_stays(broker: &Broker, wanted: &TopicConfig) -> Result<(), St
     }
     for group in broker.catalog.groups_of(topic).into_iter().filter(|it| is_reader(broker, &settings, it)) {
         let pulls_in_order = broker.catalog.read(|it| it.locks().is_group_locked(monotonic_ms(), &group));
-        for queue_id in broker.readable_queues(topic) {
-            let (first, end) = broker.readable_bounds(topic, queue_id).unwrap_or_default();
+        for queue_id in broker.queues.ids(topic) {
+            let (first, end) = broker.queues.get(topic, queue_id).bounds().unwrap_or_default();
             let next = broker.catalog.offset(&group, topic, queue_id).map_or(first, |it| it.max(first));
             if next >= end {
                 continue;
             }
             // A message that only a pack has counts as one whose producer chose the queue.
-            let found = broker.store.get(topic, queue_id, next, 1, usize::MAX, &|_| true);
+            let found = broker.queues.get(topic, queue_id).local_next(next);
             let unread = found.messages.first().and_then(|it| Record::decode(it).ok());
             let is_placed = unread.is_some_and(|it| properties::get(it.properties, properties::SHARDING_KEY).is_some());
             if pulls_in_order || !is_placed || !broker.has_declaration() {

@@ -168,7 +168,7 @@ fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, 
     if let Some(mastership) = broker.mastership() {
         mastership.record_pops();
     }
-    let (first, _) = broker.readable_bounds(topic, *queue_id).unwrap_or_default();
+    let (first, _) = broker.queues.get(topic, *queue_id).bounds().unwrap_or_default();
     let (mut place, is_held_up) = broker.catalog.read(|progress| {
         let offsets = progress.offsets();
         // A group begins in all queues at once, and at the first message of one that came later.

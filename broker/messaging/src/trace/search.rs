@@ -46,7 +46,7 @@ impl<'a> Search<'a> {
 
     /// In the order of the log.
     pub(super) fn by_key(&self, topic: &str, key: &str) -> Result<Vec<Stored>, OperationError> {
-        let found = self.broker.store.query(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
+        let found = self.broker.queues.local_by_key(topic, key, MOST_COPIES, usize::MAX, 0..=i64::MAX)?;
         if let Some(why) = found.why_behind() {
             return Err(OperationError::Busy(why));
         }
@@ -61,7 +61,8 @@ impl<'a> Search<'a> {
         if !self.has_packs(topic) {
             return Ok(Vec::new());
         }
-        let search = self.broker.packed_by_key((topic, key), since_ms..=i64::MAX, (MOST_COPIES, MOST_PACKED_BYTES));
+        let search =
+            self.broker.queues.packed_by_key((topic, key), since_ms..=i64::MAX, (MOST_COPIES, MOST_PACKED_BYTES));
         let found = Handle::current().block_on(search)?;
         self.count(found.len())?;
         let mut found: Vec<_> =
@@ -75,7 +76,7 @@ impl<'a> Search<'a> {
     }
 
     fn has_packs(&self, topic: &str) -> bool {
-        self.broker.pack_table().live(topic).any(|it| self.is_below_log(it.log.start))
+        self.broker.queues.pack_table().live(topic).any(|it| self.is_below_log(it.log.start))
     }
 
     /// Whether the topic was deleted since the log ended at `position`.
@@ -102,7 +103,8 @@ impl<'a> Search<'a> {
     pub(super) fn at(&self, topic: &str, position: Offset) -> Result<Option<Stored>, OperationError> {
         let store = &self.broker.store;
         if self.is_below_log(position) && self.has_packs(topic) {
-            let found = Handle::current().block_on(self.broker.packed_message_at(position, &[topic.to_owned()]))?;
+            let found =
+                Handle::current().block_on(self.broker.queues.packed_message_at(position, &[topic.to_owned()]))?;
             return Ok(found.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| Stored::of(&it)));
         }
         let found = store.message_at(position)?.filter(|_| position < store.confirm_offset());
@@ -121,10 +123,10 @@ impl<'a> Search<'a> {
         since_ms: i64,
         test: impl Fn(&Record<'_>) -> bool,
     ) -> Result<Option<Stored>, OperationError> {
-        let store = &self.broker.store;
-        for queue_id in store.queues_with_messages(topic) {
-            let (_, end) = store.queue_bounds(topic, queue_id).unwrap_or_default();
-            let from = store.offset_by_time(topic, queue_id, since_ms).max(end - MOST_SCANNED);
+        for queue_id in self.broker.queues.local_ids(topic) {
+            let queue = self.broker.queues.get(topic, queue_id);
+            let end = queue.end();
+            let from = queue.local_offset_by_time(since_ms).max(end - MOST_SCANNED);
             if let Some(found) = self.first(topic, queue_id, from..end, &test)? {
                 return Ok(Some(found));
             }
@@ -138,9 +140,8 @@ impl<'a> Search<'a> {
         if mastership.as_ref().is_some_and(|it| it.transactions.is_open(half.offset)) {
             return Ok(Transaction::Open);
         }
-        let store = &self.broker.store;
-        let (_, end) = store.queue_bounds(TRANS_OP_HALF_TOPIC, 0).unwrap_or_default();
-        let from = store.offset_by_time(TRANS_OP_HALF_TOPIC, 0, half.stored_ms);
+        let ends = self.broker.queues.get(TRANS_OP_HALF_TOPIC, 0);
+        let (end, from) = (ends.end(), ends.local_offset_by_time(half.stored_ms));
         let ends_it = |op: &Record<'_>| named_by(op.body).contains(&half.offset);
         Ok(match self.first(TRANS_OP_HALF_TOPIC, 0, from..end.min(from + MOST_SCANNED), ends_it)? {
             Some(op) => Transaction::Ended { at_ms: Some(op.stored_ms) },
@@ -158,9 +159,9 @@ impl<'a> Search<'a> {
         mut offsets: Range<i64>,
         test: impl Fn(&Record<'_>) -> bool,
     ) -> Result<Option<Stored>, OperationError> {
-        let store = &self.broker.store;
+        let Broker { store, queues, .. } = self.broker;
         while !offsets.is_empty() {
-            let entries = store.entries(topic, queue_id, offsets.start, offsets.end - offsets.start)?;
+            let entries = queues.get(topic, queue_id).local_entries(offsets.start, offsets.end - offsets.start)?;
             if entries.is_empty() {
                 break;
             }

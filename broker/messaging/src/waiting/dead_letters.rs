@@ -1,18 +1,21 @@
 //! Keeps the dead letters that no group reads, until an operator deletes them or lets them expire.
 //!
 //! One dead letter must not keep the whole log. So before its file expires the master appends it again, and notes in an
-//! offset of its own how far it has come. A group that reads the dead letters keeps them as it keeps any message.
+//! offset of its own how far it has come. A group that reads the dead letters keeps them as it keeps any message, so
+//! their topic may have packs. It then goes on getting packs, and no copies.
 
 use super::escape::send_to_other_master;
 use crate::append::{Appends, InternalAppendError};
 use crate::broker::Broker;
-use crate::consume::unread::{expires_unread, is_reader, position_from};
+use crate::consume::unread::is_reader;
 use crate::mastership::Mastership;
 use node::clock::monotonic_ms;
 use proto::message::{Message, Record};
 use proto::topic::{DEAD_LETTER_GROUP, DLQ_PREFIX};
 use proto::{Millis, Offset};
+use queues::{Queue, ReadLimit, expires_unread};
 use std::sync::Arc;
+use store::ByTags;
 
 /// A queue of dead letters, and the first one in it that has no copy.
 struct Unmoved {
@@ -22,8 +25,16 @@ struct Unmoved {
 }
 
 impl Unmoved {
+    fn in_broker<'a>(&'a self, broker: &'a Broker) -> Queue<'a> {
+        broker.queues.get(&self.topic, self.queue_id)
+    }
+
+    /// From where on the log has to stay until the letters have copies.
     fn position(&self, broker: &Broker) -> Offset {
-        position_from(&broker.store, &self.topic, self.queue_id, self.offset).unwrap_or(Offset::MAX)
+        if broker.queues.has_packs(&self.topic) {
+            return Offset::MAX;
+        }
+        self.in_broker(broker).local_position_from(self.offset).unwrap_or(Offset::MAX)
     }
 }
 
@@ -31,12 +42,12 @@ fn unmoved(broker: &Broker) -> Vec<Unmoved> {
     let settings = broker.catalog.settings().clone();
     let is_read = |topic: &str| broker.catalog.groups_of(topic).iter().any(|it| is_reader(broker, &settings, it));
     let mut all = Vec::new();
-    for topic in broker.store.topics_with_messages(DLQ_PREFIX) {
+    for topic in broker.queues.topics(DLQ_PREFIX) {
         if settings.topics.get(&topic).is_none() || expires_unread(&settings, &topic) || is_read(&topic) {
             continue;
         }
-        for queue_id in broker.store.queues_with_messages(&topic) {
-            let (min, _) = broker.store.queue_bounds(&topic, queue_id).unwrap_or_default();
+        for queue_id in broker.queues.ids(&topic) {
+            let min = broker.queues.get(&topic, queue_id).first();
             let offset = broker.catalog.offset(DEAD_LETTER_GROUP, &topic, queue_id).map_or(min, |it| it.max(min));
             all.push(Unmoved { topic: topic.clone(), queue_id, offset });
         }
@@ -70,8 +81,12 @@ pub async fn send_dead_letters_away(broker: &Arc<Broker>) -> Result<(), String> 
     let send_some = move || {
         let mut queues = unmoved(&sending);
         let sent = queues.iter_mut().try_for_each(|queue| {
-            while queue.position(&sending) < Offset::MAX && monotonic_ms() < until {
-                move_next(&sending, queue, |letter| send_to_other_master(&sending, letter, None))?;
+            while queue.offset < queue.in_broker(&sending).end() && monotonic_ms() < until {
+                match move_next(&sending, queue, |letter| send_to_other_master(&sending, letter, None)) {
+                    // The caller comes again while letters are left, and the block is in memory by then.
+                    Err(_) if queue.in_broker(&sending).awaits_block(queue.offset) => break,
+                    moved => moved?,
+                }
             }
             Ok(())
         });
@@ -110,7 +125,8 @@ fn move_next(
     queue: &mut Unmoved,
     mut copy: impl FnMut(Message) -> Result<(), InternalAppendError>,
 ) -> Result<(), InternalAppendError> {
-    let found = broker.store.get(&queue.topic, queue.queue_id, queue.offset, 1, usize::MAX, &|_| true);
+    let one = ReadLimit { messages: 1, bytes: usize::MAX };
+    let found = queue.in_broker(broker).read_stored(queue.offset, one, &ByTags(&|_| true));
     if found.next_begin_offset <= queue.offset {
         return Err(InternalAppendError::NotNow(format!("offset {} cannot be read", queue.offset)));
     }

@@ -55,7 +55,7 @@ struct Levels {
 impl Levels {
     fn highest(&mut self, broker: &Broker) -> i32 {
         if self.highest.is_none() && broker.has_caught_up() {
-            let queues = broker.store.queues().into_iter();
+            let queues = broker.queues.local_queues().into_iter();
             self.highest = queues.filter(|it| &*it.0 == SCHEDULE_TOPIC).map(|it| it.1 + 1).max().or(Some(0));
         }
         self.highest.unwrap_or(0).max(broker.delay_levels.max())
@@ -111,11 +111,11 @@ impl Kind for Levels {
 /// may be longer than `fileReservedTime`.
 pub fn first_delayed_position(broker: &Broker) -> Offset {
     let of_level = |queue_id: i32| {
-        let (min, _) = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id).unwrap_or_default();
+        let (min, _) = broker.queues.get(SCHEDULE_TOPIC, queue_id).bounds().unwrap_or_default();
         let delivered = broker.catalog.delay_offset(queue_id + 1);
-        log_position(broker.store.entries(SCHEDULE_TOPIC, queue_id, delivered.max(min), BATCH))
+        log_position(broker.queues.get(SCHEDULE_TOPIC, queue_id).local_entries(delivered.max(min), BATCH))
     };
-    broker.store.queues_with_messages(SCHEDULE_TOPIC).into_iter().map(of_level).min().unwrap_or(Offset::MAX)
+    broker.queues.local_ids(SCHEDULE_TOPIC).into_iter().map(of_level).min().unwrap_or(Offset::MAX)
 }
 
 /// The log offset of the first of these messages. It is 0 if they cannot be read, or if all are blank and others may
@@ -133,7 +133,7 @@ fn append_due(broker: &Broker, level: i32, delay: i64, own: &Levels, batch: &mut
     let queue_id = level - 1;
     // Before the bounds: they are complete only if the queues were before.
     let queues = if broker.has_caught_up() { QueueState::Complete } else { QueueState::Growing };
-    let bounds = broker.store.queue_bounds(SCHEDULE_TOPIC, queue_id);
+    let bounds = broker.queues.get(SCHEDULE_TOPIC, queue_id).bounds();
     let at = broker.catalog.delay_offset(level);
     let unread = match own.delivered.contains(&level) {
         true => None,
@@ -148,18 +148,19 @@ fn append_due(broker: &Broker, level: i32, delay: i64, own: &Levels, batch: &mut
         }
         Next::Nothing => return,
     };
-    let entries = match broker.store.entries(SCHEDULE_TOPIC, queue_id, from, BATCH) {
+    let entries = match broker.queues.get(SCHEDULE_TOPIC, queue_id).local_entries(from, BATCH) {
         Ok(entries) => entries,
         Err(error) => return fail(batch, level, &error),
     };
     let (mut next, mut bytes, now) = (from, 0, wall_ms());
     for entry in entries {
-        let wait = level::wait(now, entry.tags_code, delay, || broker.store.store_time(SCHEDULE_TOPIC, queue_id, next));
+        let wait =
+            level::wait(now, entry.tags_code, delay, || broker.queues.get(SCHEDULE_TOPIC, queue_id).local_time(next));
         if wait > 0 && !entry.is_pre_blank() {
             batch.wait = Some(Duration::from_millis(wait).min(batch.wait.unwrap_or(Duration::MAX)));
             break;
         }
-        match append(broker, (SCHEDULE_TOPIC, queue_id, next), &entry) {
+        match append(broker, queue_id, next, &entry) {
             Ok(Some(put)) => {
                 batch.appends.add(put);
                 batch.messages += 1;
@@ -191,11 +192,13 @@ fn fail(batch: &mut Batch, level: i32, error: &dyn std::error::Error) {
 /// Appends the message of one queue entry to its real topic. `None` if there is nothing to deliver.
 fn append(
     broker: &Broker,
-    place: (&str, i32, i64),
+    queue_id: i32,
+    offset: i64,
     entry: &QueueEntry,
 ) -> Result<Option<InternalAppend>, InternalAppendError> {
     if entry.is_pre_blank() {
         return Ok(None);
     }
-    Ok(with_waiting(&broker.store, place, entry, |message| deliver(broker, message))?.flatten())
+    Ok(with_waiting(broker.queues.get(SCHEDULE_TOPIC, queue_id), offset, entry, |message| deliver(broker, message))?
+        .flatten())
 }

@@ -76,7 +76,7 @@ impl Broker {
 
     /// Moves a group for an operator. It pops from its new offset on.
     pub fn reset_offset(&self, name: &GroupQueue, offset: i64) {
-        let (min, _) = self.readable_bounds(&name.topic, name.queue_id).unwrap_or_default();
+        let (min, _) = self.queues.get(&name.topic, name.queue_id).bounds().unwrap_or_default();
         self.skip(name, min..offset, SkipReason::Reset);
         let GroupQueue { topic, group, queue_id } = name;
         let committed = self.catalog.offset(group, topic, *queue_id).unwrap_or(offset);
@@ -105,8 +105,8 @@ impl Broker {
         let is_gone =
             |it: &str| it == topic || light_queue::is_of_parent(it, topic) || retries.iter().any(|own| own == it);
         for topic in self.catalog.topics_of(group).into_iter().filter(|it| is_gone(it)) {
-            for queue_id in self.readable_queues(&topic) {
-                let (min, end) = self.readable_bounds(&topic, queue_id).unwrap_or_default();
+            for queue_id in self.queues.ids(&topic) {
+                let (min, end) = self.queues.get(&topic, queue_id).bounds().unwrap_or_default();
                 let queue = GroupQueue { topic: topic.as_str().into(), group: group.into(), queue_id };
                 self.skip(&queue, min..end, SkipReason::Reset);
             }
@@ -140,7 +140,7 @@ impl Broker {
 
     /// Messages that a pop of this queue would still read.
     pub(crate) fn unpopped(&self, name: &GroupQueue, order: &PopOrder) -> i64 {
-        let Some((min, end)) = self.readable_bounds(&name.topic, name.queue_id) else { return 0 };
+        let Some((min, end)) = self.queues.get(&name.topic, name.queue_id).bounds() else { return 0 };
         let next = match self.pops() {
             Some(pops) => {
                 pops.with_offset(&self.catalog, name, |table, committed| table.next(name, order).or(committed))
@@ -191,7 +191,7 @@ pub(crate) async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
         let queues = pops.table.lock().queues();
         for part in queues.chunks(1_000) {
             for name in part {
-                let first = broker.readable_bounds(&name.topic, name.queue_id).map_or(0, |it| it.0);
+                let first = broker.queues.get(&name.topic, name.queue_id).bounds().map_or(0, |it| it.0);
                 let expired = pops.with_offset(&broker.catalog, name, |table, committed| {
                     let before = table.in_flight_in(name);
                     table.sweep(name, committed, first);
@@ -199,7 +199,7 @@ pub(crate) async fn sweep(broker: Arc<Broker>, stop: CancellationToken) {
                 });
                 // Only their number is known, and that they begin at the group's offset.
                 if let Some(Range { start, end }) = expired {
-                    broker.skip_gaps(name, &broker.store.gaps_before(&name.topic, name.queue_id, start, end));
+                    broker.skip_gaps(name, &broker.queues.get(&name.topic, name.queue_id).gaps_before(start, end));
                 }
             }
             tokio::task::yield_now().await;

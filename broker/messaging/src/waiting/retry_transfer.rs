@@ -15,7 +15,6 @@ use crate::append::Appends;
 use crate::broker::Broker;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
-use crate::packs::read::Most;
 use crate::produce::send_back::ensure;
 use catalog::topics;
 use node::clock::monotonic_ms;
@@ -25,6 +24,7 @@ use proto::message::{Message, Record, sys_flag};
 use proto::pop::popped_topic;
 use proto::properties;
 use proto::topic::{MAX_RETRY_TOPIC, RETRY_PREFIX, dlq_topic, retry_topic};
+use queues::ReadLimit;
 use readers::Reading;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +59,7 @@ impl Kind for Transfers {
         }
         for (group, reading) in broker.waiting.retry_readers.present(monotonic_ms()) {
             for source in left_behind(broker, &group, &reading) {
-                for queue_id in broker.readable_queues(&source) {
+                for queue_id in broker.queues.ids(&source) {
                     match transfer(broker, mastership, &group, &source, queue_id).await {
                         Ok(0) => {}
                         Ok(_) => pause = BUSY_INTERVAL,
@@ -103,14 +103,14 @@ async fn transfer(
     queue_id: i32,
 ) -> Result<i64, OperationError> {
     let committed = broker.catalog.offset(group, source, queue_id);
-    let (min, end) = broker.readable_bounds(source, queue_id).unwrap_or_default();
+    let (min, end) = broker.queues.get(source, queue_id).bounds().unwrap_or_default();
     let from = committed.unwrap_or(min).max(min);
     // What is in flight comes to the queue's end when its time is over.
     if from >= end || broker.in_flight_in(group, source, queue_id) > 0 {
         return Ok(0);
     }
-    let most = Most { messages: BATCH, bytes: BATCH_BYTES };
-    let found = broker.read(group, (source, queue_id, from), most, &store::ByTags(&|_| true));
+    let limit = ReadLimit { messages: BATCH, bytes: BATCH_BYTES };
+    let found = broker.queues.get(source, queue_id).read(group, from, limit, &store::ByTags(&|_| true));
     if !matches!(found.status, GetStatus::Found | GetStatus::NoMatchedMessage | GetStatus::MessageWasRemoving) {
         return Ok(0);
     }

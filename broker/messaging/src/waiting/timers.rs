@@ -195,7 +195,7 @@ fn pause(mastership: &Mastership, reading: &Reading) -> Duration {
 /// Reads a part of the queue's new entries, and a part of those that are to be read again. Returns whether none are
 /// left of those that were there when the call began.
 async fn read_on(broker: &Arc<Broker>, mastership: &Mastership, reading: &mut Reading) -> Result<bool, TimerError> {
-    let (min, end) = broker.store.queue_bounds(TIMER_TOPIC, 0).unwrap_or_default();
+    let (min, end) = broker.queues.get(TIMER_TOPIC, 0).bounds().unwrap_or_default();
     let (again, next) = {
         let mut schedule = mastership.schedule.lock();
         (schedule.again(min), schedule.next(min))
@@ -217,7 +217,7 @@ async fn read_part(
         return Ok(true);
     }
     let from = places.start;
-    let entries = broker.store.entries(TIMER_TOPIC, 0, from, (places.end - from).min(BATCH as i64))?;
+    let entries = broker.queues.get(TIMER_TOPIC, 0).local_entries(from, (places.end - from).min(BATCH as i64))?;
     let to = from + entries.len() as i64;
     let (reader, uncounted) = (broker.clone(), reading.uncounted);
     // Old messages come from the disk.

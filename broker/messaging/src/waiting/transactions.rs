@@ -45,11 +45,12 @@ use proto::Offset;
 use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
+use queues::Queue;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{LogSlice, Store, StoreError};
+use store::{LogSlice, StoreError};
 use tokio_util::sync::CancellationToken;
 
 /// Time between two scans, unless a scan leaves something to do.
@@ -84,20 +85,23 @@ pub(crate) fn is_late(config: &Config, half: &Record<'_>, now: i64) -> bool {
 
 /// Whether a master may have closed a transaction when it gave it up, as RocketMQ does. `position` is where the log has
 /// its half message.
-pub(crate) fn may_be_given_up(store: &Store, position: Offset) -> bool {
-    let bounds = store.queue_bounds(TRANS_CHECK_MAX_TIME_TOPIC, 0).filter(|(min, end)| min < end);
-    let last = bounds.and_then(|(_, end)| store.entries(TRANS_CHECK_MAX_TIME_TOPIC, 0, end - 1, 1).ok()?.pop());
+pub(crate) fn may_be_given_up(broker: &Broker, position: Offset) -> bool {
+    let (store, given_up) = (&broker.store, broker.queues.get(TRANS_CHECK_MAX_TIME_TOPIC, 0));
+    let bounds = given_up.bounds().filter(|(min, end)| min < end);
+    let last = bounds.and_then(|(_, end)| given_up.local_entries(end - 1, 1).ok()?.pop());
     let listed = last.filter(|it| it.offset > position).and_then(|it| store.message_at(it.offset).ok()?);
     listed.is_some_and(|it| Record::decode(&it).is_ok_and(|it| still_open_at(&it).is_none()))
 }
 
 /// The position in the log of the first half message that may be open. Each replica keeps the log from there on.
 pub fn first_half_position(broker: &Broker) -> Offset {
-    let Some((min, _)) = broker.store.queue_bounds(TRANS_HALF_TOPIC, 0) else {
+    let Some((min, _)) = broker.queues.get(TRANS_HALF_TOPIC, 0).bounds() else {
         return Offset::MAX;
     };
     let first_open = broker.catalog.offset(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0).unwrap_or(min);
-    crate::waiting::delay::log_position(broker.store.entries(TRANS_HALF_TOPIC, 0, first_open.max(min), BATCH))
+    crate::waiting::delay::log_position(
+        broker.queues.get(TRANS_HALF_TOPIC, 0).local_entries(first_open.max(min), BATCH),
+    )
 }
 
 /// Its progress is in the [`Transactions`] of the mastership.
@@ -225,9 +229,9 @@ enum ScanError {
 fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
     let Scan { broker, transactions, policy } = *scan;
     let from = transactions.open.lock().next_op();
-    let (ops, has_more) = entries(&broker.store, TRANS_OP_HALF_TOPIC, from)?;
+    let (ops, has_more) = entries(broker.queues.get(TRANS_OP_HALF_TOPIC, 0), from)?;
     for (op_offset, entry) in (from..).zip(&ops) {
-        let record = broker.store.waiting_record((TRANS_OP_HALF_TOPIC, 0, op_offset), entry)?;
+        let record = broker.queues.get(TRANS_OP_HALF_TOPIC, 0).local_record(op_offset, entry)?;
         let record = record.as_deref().and_then(|it| Record::decode(it).ok());
         let named = record.as_ref().map(|it| named_by(it.body)).unwrap_or_default();
         transactions.open.lock().on_op(op_offset, &named);
@@ -236,7 +240,7 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
         return Ok(false);
     }
     let from = transactions.open.lock().next_half();
-    let (halves, has_more) = entries(&broker.store, TRANS_HALF_TOPIC, from)?;
+    let (halves, has_more) = entries(broker.queues.get(TRANS_HALF_TOPIC, 0), from)?;
     let mut batch = Batch::default();
     for (half_offset, entry) in (from..).zip(&halves) {
         if batch.is_full() {
@@ -245,7 +249,7 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
         if !transactions.open.lock().wants_next_half() {
             continue;
         }
-        let record = broker.store.waiting_record((TRANS_HALF_TOPIC, 0, half_offset), entry)?;
+        let record = broker.queues.get(TRANS_HALF_TOPIC, 0).local_record(half_offset, entry)?;
         batch.bytes += record.as_ref().map_or(0, |it| it.len());
         let half = record.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| read_half(&it));
         let Some(half) = half else {
@@ -262,9 +266,9 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
 
 /// At most [`BATCH`] entries of a queue from `from` on, and whether it has more. There are fewer where one of its files
 /// ends.
-fn entries(store: &Store, topic: &str, from: i64) -> Result<(Vec<QueueEntry>, bool), StoreError> {
-    let (_, end) = store.queue_bounds(topic, 0).unwrap_or_default();
-    let entries = store.entries(topic, 0, from, BATCH)?;
+fn entries(queue: Queue<'_>, from: i64) -> Result<(Vec<QueueEntry>, bool), StoreError> {
+    let end = queue.end();
+    let entries = queue.local_entries(from, BATCH)?;
     let has_more = !entries.is_empty() && from + (entries.len() as i64) < end;
     Ok((entries, has_more))
 }

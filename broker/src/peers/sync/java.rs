@@ -166,6 +166,7 @@ pub(super) async fn poll_java(
 }
 
 /// Leaves out the pops of queues in which this slave lacks a popped message. It would take that for expired.
+#[expect(clippy::disallowed_methods, reason = "a master of RocketMQ's has no packs")]
 fn keep_pops_of_own_messages(store: &Store, update: &mut Update) {
     let Some(Edit::Snapshot(file)) = update.edits.first_mut() else { return };
     for (key, queues) in &mut file.pop_table {

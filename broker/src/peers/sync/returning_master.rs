@@ -36,6 +36,7 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, catalog: &Cata
                     let effect = "where this master has older messages to deliver, those of the slave come twice";
                     tracing::info!(slave = slave.get(), begin, effect, "the slave's log begins later than this one");
                 }
+                #[expect(clippy::disallowed_methods, reason = "it compares two logs")]
                 let has_from = |topic: &str, queue_id, offset: i64| {
                     let (min, _) = store.queue_bounds(topic, queue_id).unwrap_or_default();
                     has_message(&log, log_position(store.entries(topic, queue_id, offset.max(min), 1)))

@@ -157,7 +157,9 @@ async fn what_a_topic_gets_while_a_java_master_says_that_it_is_gone_stays() {
     while store.dispatched_offset() < end {
         tokio::time::sleep(LOOK).await;
     }
-    assert_eq!(store.queue_bounds("T", 0), Some((1, 2)), "the new message");
+    #[expect(clippy::disallowed_methods, reason = "this slave has only a store")]
+    let bounds = store.queue_bounds("T", 0);
+    assert_eq!(bounds, Some((1, 2)), "the new message");
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();

@@ -41,7 +41,7 @@ async fn expire_log(broker: &Fixture) {
     broker.keeps_first_file().await;
     eventually("the files expire", async || {
         broker.begins_at_0_after_cleaning().await;
-        broker.broker().store.queues_with_messages("Orders").is_empty()
+        broker.broker().queues.local_ids("Orders").is_empty()
     })
     .await;
 }
@@ -60,7 +60,7 @@ async fn with_packs(attributes: &[(&str, &str)]) -> Fixture {
 
 async fn read_all(broker: &Fixture, tags: &str, hold: Duration) -> Vec<usize> {
     let (mut offset, mut all) = (0, Vec::new());
-    let end = broker.broker().store.queue_bounds("Orders", 0).expect("a queue").1;
+    let end = broker.broker().queues.get("Orders", 0).end();
     while offset < end {
         let (answer, header) = broker.pull("Orders", offset, tags, hold).await;
         assert!(header.next_begin_offset > offset && header.min_offset == 0, "{answer:?}");
@@ -224,7 +224,7 @@ async fn a_short_reserve_time_hides_messages_except_from_a_group_that_has_yet_to
     let broker = Fixture::start().await;
     change_topic(&broker, "Orders", &[("reserve.time", "0")]).await;
     send_orders(&broker, 0..2).await;
-    eventually("they are hidden", async || broker.broker().first_shown("Orders", 0) == 2).await;
+    eventually("they are hidden", async || broker.broker().queues.get("Orders", 0).first_shown() == 2).await;
     let (answer, header) = broker.pull("Orders", 0, "*", Duration::ZERO).await;
     assert_eq!((answer.code, header.next_begin_offset), (response::PULL_OFFSET_MOVED, 2));
     broker.commit("Orders", 0, 0).await;
@@ -264,7 +264,7 @@ async fn a_full_disk_refuses_only_the_topic_that_fills_it_and_names_its_group() 
     // The test says when the disk is full.
     let broker = Fixture::start_on(root, |config| config.clean_resource_interval = 3_600_000).await;
     let running = broker.broker();
-    let topics = messaging::packs::usage::measure(&running, &running.readable_topics(), Some(10_000));
+    let topics = messaging::packs::usage::measure(&running, &running.queues.topics(""), Some(10_000));
     running.packs.usage.store(std::sync::Arc::new(topics.into_iter().map(|it| (it.topic.clone(), it)).collect()));
     drop(running);
     let refusal = broker.send("Orders", 0, "refused").await.remark.expect("a remark");

@@ -117,7 +117,7 @@ async fn a_group_whose_messages_have_expired_keeps_nothing_and_is_reported_when_
         change_topic(&broker, "Orders", &[]).await;
         assert_eq!(broker.send("Orders", 0, "later").await.code, response::SUCCESS);
         broker.keeps_first_file().await;
-        assert_eq!(broker.broker().store.queue_bounds("Orders", 0), Some((2, 2)));
+        assert_eq!(broker.broker().queues.get("Orders", 0).bounds(), Some((2, 2)));
 
         let pop = PopMessageRequest { consumer_group: "CG".into(), topic: "Orders".into(), ..Default::default() };
         let read = if pops {
@@ -146,7 +146,7 @@ async fn dead_letters_stay_once_and_keep_no_file() {
     for moved in [2, 4] {
         assert!(!broker.keeps_first_file().await);
         broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-        assert_eq!(broker.broker().store.queue_bounds(DEAD, 0), Some((moved, moved + 2)));
+        assert_eq!(broker.broker().queues.get(DEAD, 0).bounds(), Some((moved, moved + 2)));
         assert_eq!(broker.broker().catalog.offset(DEAD_LETTER_GROUP, DEAD, 0), Some(moved));
     }
     assert_eq!(read(&broker, DEAD, 4).await, ["first", "second"]);
@@ -154,7 +154,7 @@ async fn dead_letters_stay_once_and_keep_no_file() {
     // A group that has consumed them lets them go.
     commit(&broker, DEAD, 6).await;
     broker.keeps_first_file().await;
-    assert_eq!(broker.broker().store.queue_bounds(DEAD, 0), Some((6, 6)));
+    assert_eq!(broker.broker().queues.get(DEAD, 0).bounds(), Some((6, 6)));
     broker.stop().await;
 }
 

@@ -22,7 +22,6 @@ use proto::light_queue;
 use proto::topic::validate_topic;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use store::Store;
 
 /// Subscriptions in one request. Each copies all that its client reads.
 const MOST_IN_REQUEST: usize = 1_000;
@@ -165,14 +164,16 @@ pub fn check_bound(catalog: &Catalog, topic: &str, group: &str) -> Result<(), Op
 
 /// Moves a group to where a client wants to begin.
 fn move_group(broker: &Broker, queue: &Arc<str>, group: &str, to: LiteOffset) {
-    let Some((min, max)) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID) else { return };
+    let Some((min, max)) = broker.queues.get(queue, light_queue::QUEUE_ID).bounds() else { return };
     let committed = broker.catalog.offset(group, queue, light_queue::QUEUE_ID);
     let offset = match (to.kind, to.value) {
         (LiteOffsetKind::Policy, 1) => Some(min),
         (LiteOffsetKind::Policy, 2) => Some(max),
         (LiteOffsetKind::Offset, offset) => Some(offset),
         (LiteOffsetKind::TailN, count) => committed.map(|it| it.saturating_sub(count)),
-        (LiteOffsetKind::Timestamp, time) => Some(broker.store.offset_by_time(queue, light_queue::QUEUE_ID, time)),
+        (LiteOffsetKind::Timestamp, time) => {
+            Some(broker.queues.get(queue, light_queue::QUEUE_ID).local_offset_by_time(time))
+        }
         (LiteOffsetKind::Policy, _) => None,
     };
     if let Some(offset) = offset.map(|it| it.clamp(min, max)).filter(|it| Some(*it) != committed) {
@@ -182,7 +183,7 @@ fn move_group(broker: &Broker, queue: &Arc<str>, group: &str, to: LiteOffset) {
 
 /// Lets a group get all messages again, also those that it has popped and not acknowledged.
 fn rewind(broker: &Broker, queue: &Arc<str>, group: &str) {
-    if let Some((min, _)) = broker.store.queue_bounds(queue, light_queue::QUEUE_ID) {
+    if let Some((min, _)) = broker.queues.get(queue, light_queue::QUEUE_ID).bounds() {
         reset(broker, queue, group, min);
     }
 }
@@ -202,7 +203,7 @@ pub(super) fn queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
 /// The same, with each light queue in place of a wildcard.
 pub(super) fn readable_queues(broker: &Broker, client: &LiteClient) -> Vec<Arc<str>> {
     match policy(&broker.catalog, &client.group).is_wildcard {
-        true => broker.store.topics_with_messages(&light_queue::wildcard(&client.topic)),
+        true => broker.queues.local_topics(&light_queue::wildcard(&client.topic)),
         false => queues(broker, client),
     }
 }
@@ -242,7 +243,7 @@ impl Pop {
                 return;
             }
             // A deletion removes the offsets before the messages, which would all come again.
-            if has_unfinished(&broker.catalog, &broker.store, queue, &client.group)
+            if has_unfinished(&broker.catalog, &broker.queues, queue, &client.group)
                 && !broker.catalog.settings().topics.is_being_deleted(queue)
             {
                 self.read_queue(broker, queue, light_queue::QUEUE_ID, popped);
@@ -255,8 +256,8 @@ impl Pop {
 }
 
 /// Whether the group has not finished all messages of a light queue. This costs less than to pop it in vain.
-fn has_unfinished(catalog: &Catalog, store: &Store, queue: &str, group: &str) -> bool {
-    let Some((_, end)) = store.queue_bounds(queue, light_queue::QUEUE_ID) else { return false };
+fn has_unfinished(catalog: &Catalog, queues: &queues::Queues, queue: &str, group: &str) -> bool {
+    let Some((_, end)) = queues.get(queue, light_queue::QUEUE_ID).bounds() else { return false };
     // A pop moves an offset back that is beyond the end.
     catalog.offset(group, queue, light_queue::QUEUE_ID) != Some(end)
 }

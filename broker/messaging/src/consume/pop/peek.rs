@@ -9,6 +9,7 @@ use crate::error::OperationError;
 use crate::operation::{Eventual, Outcome};
 use crate::waiting::pop::queue::PopOrder;
 use crate::waiting::pop::table::GroupQueue;
+use queues::ReadLimit;
 use std::ops::Range;
 use std::sync::Arc;
 use store::{ByTags, MessageBytes};
@@ -94,10 +95,9 @@ pub fn peek(broker: &Broker, request: &PopRequest) -> Result<(Vec<MessageBytes>,
         let unread = broker.unpopped(&queue, &PopOrder::Any);
         rest_num += unread;
         if unread > 0 && messages.len() < most && bytes < max_bytes {
-            let (_, end) = broker.store.queue_bounds(&queue.topic, queue.queue_id).unwrap_or((0, 0));
-            let (room, from) = (most - messages.len(), end - unread);
-            let most = crate::packs::read::Most { messages: room, bytes: max_bytes - bytes };
-            let found = broker.read(&queue.group, (&queue.topic, queue.queue_id, from), most, &ByTags(&|_| true));
+            let source = broker.queues.get(&queue.topic, queue.queue_id);
+            let limit = ReadLimit { messages: most - messages.len(), bytes: max_bytes - bytes };
+            let found = source.read(&queue.group, source.end() - unread, limit, &ByTags(&|_| true));
             bytes += found.messages.iter().map(|it| it.len()).sum::<usize>();
             messages.extend(found.messages);
         }

@@ -10,7 +10,6 @@ use crate::consume::pop_check::PoppedTopic;
 use crate::consume::pull::master_authority;
 use crate::consume::pull_decision::{PullDecision, PullOutcome, decide};
 use crate::counters::statistics::QueueRead;
-use crate::packs::read::Most;
 use crate::trace::reads::Reader;
 use crate::waiting::hand_over::{PopPermit, begin_pop};
 use crate::waiting::pop::pops::{HeldPops, Pops};
@@ -23,11 +22,12 @@ use proto::light_queue;
 use proto::message::{QUEUE_ID, QUEUE_OFFSET, Record};
 use proto::pop::OffsetInfo;
 use proto::topic::{RETRY_PREFIX, group_of};
+use queues::{Queues, ReadLimit};
 use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
-use store::{GetResult, MessageFilter, Store};
+use store::{GetResult, MessageFilter};
 
 /// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
 const MOST_VAIN_READS: usize = 16;
@@ -294,12 +294,8 @@ impl Pop {
             let examined = Cell::from_mut(&mut popped.examined);
             let mut found = popped.other_members.read(&self.filter, from, |filter| {
                 let filter = MeteredFilter { filter: &OwnRetries { filter, topic, group: &queue.group }, examined };
-                broker.read(
-                    &queue.group,
-                    (topic, queue_id, from),
-                    Most { messages: max_messages, bytes: max_bytes },
-                    &filter,
-                )
+                let limit = ReadLimit { messages: max_messages, bytes: max_bytes };
+                broker.queues.get(topic, queue_id).read(&queue.group, from, limit, &filter)
             });
             if found.next_begin_offset > barrier && from >= found.min_offset {
                 found.end_at(from, barrier);
@@ -370,7 +366,7 @@ impl Pop {
         if *topic == self.from.topic && !broker.catalog.has_offsets(group, topic) {
             new_groups::begin_behind_hidden(broker, group, topic, self.from.queues);
         }
-        broker.commit_first(group, topic, *queue_id, new_groups::first_offset(broker, topic, *queue_id))
+        broker.commit_first(group, topic, *queue_id, broker.queues.get(topic, *queue_id).first())
     }
 
     /// Hands out what was found, or passes what is not wanted.
@@ -407,7 +403,7 @@ impl Pop {
                 false => table.release(queue),
             }
         });
-        let has_grown = found.max_offset <= from && end(&broker.store, queue, found) > from;
+        let has_grown = found.max_offset <= from && end(&broker.queues, queue, found) > from;
         if next == from && !has_grown { Next::Leave } else { Next::ReadAgain }
     }
 
@@ -434,7 +430,7 @@ impl Pop {
                 popped.info.add_counts(&queue.topic, queue.queue_id, &counts);
             }
         }
-        popped.leave(queue, end(&broker.store, queue, found) - found.next_begin_offset);
+        popped.leave(queue, end(&broker.queues, queue, found) - found.next_begin_offset);
         Next::Leave
     }
 
@@ -475,6 +471,6 @@ fn by_chance(percent: i32) -> bool {
 
 /// The end of a queue after a read of it. A message that came during the read has woken another pop in vain, because
 /// that one could not claim the queue.
-fn end(store: &Store, queue: &GroupQueue, found: &GetResult) -> i64 {
-    store.queue_bounds(&queue.topic, queue.queue_id).map_or(found.max_offset, |it| it.1)
+fn end(queues: &Queues, queue: &GroupQueue, found: &GetResult) -> i64 {
+    queues.get(&queue.topic, queue.queue_id).local_bounds().map_or(found.max_offset, |(_, end)| end)
 }

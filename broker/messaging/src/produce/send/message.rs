@@ -15,11 +15,12 @@ use proto::light_queue;
 use proto::message::{Message, sys_flag};
 use proto::properties::{self, Pairs};
 use proto::topic::{DLQ_PREFIX, RETRY_PREFIX, TRANS_HALF_TOPIC};
+use queues::Queues;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use store::{DelayLevels, Store};
+use store::DelayLevels;
 
 /// Bytes of properties that the broker may add to a message while it waits.
 const ADDED_LATER: usize = 512;
@@ -101,7 +102,7 @@ impl Send {
                     sys_flag &= !sys_flag::TRANSACTION_MASK;
                 }
             }
-            self.check_light_queues(&broker.config, &broker.store, given, &mut new_queues)?;
+            self.check_light_queues(&broker.config, &broker.queues, given, &mut new_queues)?;
             self.refuse_unserved(broker, given, &pairs, sys_flag)?;
             let key: Cow<'_, str> = match pairs.get(properties::UNIQ_KEY) {
                 Some(key) => key.into(),
@@ -312,7 +313,7 @@ impl Send {
     fn check_light_queues(
         &self,
         config: &Config,
-        store: &Store,
+        queues: &Queues,
         given: &str,
         new: &mut BTreeSet<String>,
     ) -> Result<(), OperationError> {
@@ -331,7 +332,7 @@ impl Send {
             if light_queue::parent(name).is_some() && !light_queue::is_of_parent(name, &self.topic) {
                 return illegal("a lite topic of the message's own topic, or a name that does not begin with %LMQ%$");
             }
-            if store.queue_bounds(name, light_queue::QUEUE_ID).is_none() {
+            if queues.get(name, light_queue::QUEUE_ID).bounds().is_none() {
                 new.insert(name.to_owned());
             }
         }
@@ -340,7 +341,7 @@ impl Send {
 
     /// Call this once for a whole batch, because it counts all light queues.
     fn admit_light_queues(broker: &Broker, new: &BTreeSet<&str>) -> Result<(), OperationError> {
-        let has_queue = |name: &str| broker.store.queue_bounds(name, light_queue::QUEUE_ID).is_some();
+        let has_queue = |name: &str| broker.queues.get(name, light_queue::QUEUE_ID).bounds().is_some();
         let Some(name) = new.first() else { return Ok(()) };
         let most = broker.config.max_lmq_consume_queue_num;
         let room = most.saturating_sub(broker.store.count_topics(light_queue::PREFIX));

@@ -28,12 +28,12 @@ impl<'a> OwnQueues<'a> {
 
 impl Queues for OwnQueues<'_> {
     fn ends(&self, topic: &str) -> Option<QueueEnds> {
-        let end = |queue_id| Some((queue_id, self.broker.readable_bounds(topic, queue_id)?.1));
-        self.is_complete.then(|| self.broker.readable_queues(topic).into_iter().filter_map(end).collect())
+        let end = |queue_id| Some((queue_id, self.broker.queues.get(topic, queue_id).bounds()?.1));
+        self.is_complete.then(|| self.broker.queues.ids(topic).into_iter().filter_map(end).collect())
     }
 
     fn first(&self, topic: &str, queue_id: i32) -> i64 {
-        match self.broker.readable_bounds(topic, queue_id) {
+        match self.broker.queues.get(topic, queue_id).bounds() {
             Some((first, _)) => first,
             // A new master may have yet to dispatch the queue's first message.
             None if self.broker.has_caught_up() => i64::MAX,

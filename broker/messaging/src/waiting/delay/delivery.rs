@@ -7,18 +7,18 @@ use crate::waiting::escape::append_or_send;
 use catalog::Catalog;
 use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
-use store::Store;
+use queues::Queue;
 
-/// Calls `then` with the waiting message of this entry. `place` is its topic, queue and queue offset. Skips a message
-/// that no replica has any more, and returns `None`.
+/// Calls `then` with the waiting message of the entry at `offset`. Skips a message that no replica has any more, and
+/// returns `None`.
 pub(crate) fn with_waiting<T>(
-    store: &Store,
-    place: (&str, i32, i64),
+    queue: Queue<'_>,
+    offset: i64,
     entry: &QueueEntry,
     then: impl FnOnce(&Record<'_>) -> Result<T, InternalAppendError>,
 ) -> Result<Option<T>, InternalAppendError> {
     // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
-    let found = store.waiting_record(place, entry);
+    let found = queue.local_record(offset, entry);
     let (found, at) = (found.map_err(|error| InternalAppendError::NotNow(error.to_string()))?, entry.offset);
     let Some(record) = found else {
         tracing::warn!(at, "a delayed message is not in the log any more");

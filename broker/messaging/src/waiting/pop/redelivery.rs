@@ -21,7 +21,6 @@ use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use store::MessageBytes;
 
 /// Messages that one round copies.
 const BATCH: usize = 256;
@@ -224,27 +223,17 @@ async fn ensure_topic(
 /// Makes the copy of a message. `None` if there is nothing to deliver any more.
 fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<Message>, CopyError> {
     let Some((retry, queue_id)) = retry else { return Ok(None) };
-    let (topic, queue) = (&due.queue.topic, due.queue.queue_id);
-    let not_now = |error: store::StoreError| InternalAppendError::NotNow(error.to_string());
+    let source = broker.queues.get(&due.queue.topic, due.queue.queue_id);
     let is_complete = !broker.is_master() || broker.has_caught_up();
-    let entries = broker.store.entries(topic, queue, due.offset, 1).map_err(not_now)?;
-    if entries.is_empty() && !is_complete {
+    let is_beyond_end = due.offset >= source.end();
+    if is_beyond_end && !is_complete {
         return Err(InternalAppendError::NotNow("this master's log is not confirmed yet".to_owned()).into());
     }
-    let offsets = due.offset..due.offset + 1;
     // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
-    let in_log = entries.first().map(|entry| broker.store.waiting_record((topic, queue, due.offset), entry));
-    let record = match in_log.transpose().map_err(not_now)?.flatten() {
-        Some(record) => Some(MessageBytes::InLog(record)),
-        None => {
-            let packed = broker.packed_message(topic, queue, due.offset);
-            packed.map_err(InternalAppendError::NotNow)?.map(MessageBytes::InMemory)
-        }
-    };
-    let min = broker.store.queue_bounds(topic, queue).map_or(0, |it| it.0);
-    // A queue that was created again begins with blank slots.
-    if record.is_none() && (entries.is_empty() || due.offset < min) {
-        broker.skip_gaps(&due.queue, &broker.store.gaps_before(topic, queue, offsets.start, min.min(offsets.end)));
+    let record = source.record(due.offset).map_err(|error| InternalAppendError::NotNow(error.to_string()))?;
+    let (offsets, first) = (due.offset..due.offset + 1, source.first());
+    if record.is_none() && (is_beyond_end || due.offset < first) {
+        broker.skip_gaps(&due.queue, &source.gaps_before(offsets.start, first.min(offsets.end)));
         return Ok(None);
     }
     broker.waiting.redeliveries.lock().spend(record.as_deref().map_or(0, <[u8]>::len));

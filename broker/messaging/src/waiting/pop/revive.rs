@@ -120,9 +120,9 @@ fn read_late_ones(broker: &Broker, pops: &Pops) -> Result<(), StoreError> {
 }
 
 fn revive_queues(broker: &Broker, topic: &str) -> Vec<ReviveQueue> {
-    let of_topic = broker.store.queues().into_iter().filter(|it| *it.0 == *topic);
+    let of_topic = broker.queues.local_queues().into_iter().filter(|it| *it.0 == *topic);
     let queue = |(_, id): (Arc<str>, i32)| {
-        let (min, end) = broker.store.queue_bounds(topic, id).unwrap_or((0, 0));
+        let (min, end) = broker.queues.get(topic, id).bounds().unwrap_or((0, 0));
         let last = broker.catalog.offset(REVIVE_GROUP, topic, id).unwrap_or(-1);
         ReviveQueue { id, last: last.clamp(min - 1, (end - 1).max(min - 1)), end, last_due: i64::MIN / 2 }
     };
@@ -131,9 +131,10 @@ fn revive_queues(broker: &Broker, topic: &str) -> Vec<ReviveQueue> {
 
 /// The part of the timer topic that may have records of a RocketMQ master.
 fn unread_timers(broker: &Broker) -> std::ops::Range<i64> {
-    let (min, end) = broker.store.queue_bounds(TIMER_TOPIC, 0).unwrap_or((0, 0));
+    let (min, end) = broker.queues.get(TIMER_TOPIC, 0).bounds().unwrap_or((0, 0));
     let read = broker.catalog.offset(REVIVE_GROUP, TIMER_TOPIC, 0).unwrap_or(min).clamp(min, end);
-    let begin = if read < end { broker.store.offset_by_time(TIMER_TOPIC, 0, wall_ms() - WINDOW_MS) } else { end };
+    let begin =
+        if read < end { broker.queues.get(TIMER_TOPIC, 0).local_offset_by_time(wall_ms() - WINDOW_MS) } else { end };
     read.max(begin).min(end)..end
 }
 
@@ -148,7 +149,7 @@ fn read(
 ) -> Result<(), StoreError> {
     let mut at = from;
     while at < to {
-        let entries = broker.store.entries(topic, queue_id, at, BATCH.min(to - at))?;
+        let entries = broker.queues.get(topic, queue_id).local_entries(at, BATCH.min(to - at))?;
         if entries.is_empty() {
             return Ok(());
         }

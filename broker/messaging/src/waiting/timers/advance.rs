@@ -18,7 +18,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{self, Relaxed};
-use store::Store;
 
 /// Entries that a step reads, besides those just delivered. Mostly it finds a timer that waits among the first ones.
 const BATCH: i64 = 64;
@@ -70,7 +69,7 @@ pub(super) async fn advance(
 
 fn pass_all(broker: &Broker, mastership: &Mastership, most: i64) -> Passed {
     let first_open = mastership.schedule.lock().progress().first_open;
-    let (mut to, mut moved) = (within_queue(&broker.store, first_open), Appends::default());
+    let (mut to, mut moved) = (within_queue(broker, first_open), Appends::default());
     let ended = pass_some(broker, mastership, most, &mut to, &mut moved);
     Passed { to, moved, ended }
 }
@@ -83,7 +82,7 @@ fn pass_some(
     moved: &mut Appends,
 ) -> Result<bool, TimerError> {
     let has_all = broker.store.dispatch_behind() <= 0;
-    let entries = broker.store.entries(TIMER_TOPIC, 0, *at, most)?;
+    let entries = broker.queues.get(TIMER_TOPIC, 0).local_entries(*at, most)?;
     if has_all && entries.is_empty() && !broker.catalog.timers(|timers| timers.waiting.is_empty()) {
         // An unclean election has lost some messages.
         broker.catalog.edit(|progress| progress.change_timers(|it| it.waiting.clear()));
@@ -135,14 +134,14 @@ fn move_timer(
 ) -> Result<bool, InternalAppendError> {
     let longest_ms = if entry.offset < stay.leave_below { 0 } else { stay.longest_ms };
     let waiting = broker.catalog.timers(|timers| timers.waiting.values().sum());
-    let Some(stored) = broker.store.store_time(TIMER_TOPIC, 0, ranked.1) else {
+    let Some(stored) = broker.queues.get(TIMER_TOPIC, 0).local_time(ranked.1) else {
         // A timer that is lost for good must not keep the log until it is due.
-        return Ok(matches!(broker.store.waiting_record((TIMER_TOPIC, 0, ranked.1), entry), Ok(None)));
+        return Ok(matches!(broker.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None)));
     };
     if !mastership.schedule.lock().has_to_move(ranked, stored, wall_ms(), longest_ms, waiting) {
         return Ok(false);
     }
-    let has_moved = with_waiting(&broker.store, (TIMER_TOPIC, 0, ranked.1), entry, |timer| {
+    let has_moved = with_waiting(broker.queues.get(TIMER_TOPIC, 0), ranked.1, entry, |timer| {
         match broker.put(crate::settings::deletions::marked_copy(broker, timer, message::moved(timer))?) {
             Ok(put) => {
                 moved.add(put);
@@ -162,13 +161,13 @@ pub fn first_timer_position(broker: &Broker) -> Offset {
     // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
     let is_unknown = read_to == 0 && !broker.waiting.has_rocketmqs_progress.load(Ordering::Relaxed);
     first_open.or(is_unknown.then_some(0)).map_or(Offset::MAX, |it| {
-        log_position(broker.store.entries(TIMER_TOPIC, 0, within_queue(&broker.store, it), BATCH))
+        log_position(broker.queues.get(TIMER_TOPIC, 0).local_entries(within_queue(broker, it), BATCH))
     })
 }
 
 /// This queue offset, or the queue's first one if that is higher. A full disk may have cost the oldest timers.
-fn within_queue(store: &Store, offset: i64) -> i64 {
-    store.queue_bounds(TIMER_TOPIC, 0).map_or(offset, |(min, _)| offset.max(min))
+fn within_queue(broker: &Broker, offset: i64) -> i64 {
+    offset.max(broker.queues.get(TIMER_TOPIC, 0).first())
 }
 
 /// Removes the index of timers that a RocketMQ broker has left in this store. It knows nothing of what was delivered

@@ -72,10 +72,10 @@ fn append(
     (rank, offset): RankedOffset,
     batch: &mut Batch,
 ) -> Result<(), InternalAppendError> {
-    let entries = broker.store.entries(TIMER_TOPIC, 0, offset, 1);
+    let entries = broker.queues.get(TIMER_TOPIC, 0).local_entries(offset, 1);
     let entry = entries.map_err(|error| InternalAppendError::NotNow(error.to_string()))?.into_iter().next();
     if let Some(entry) = entry.filter(|it| !it.is_pre_blank()) {
-        with_waiting(&broker.store, (TIMER_TOPIC, 0, offset), &entry, |timer| {
+        with_waiting(broker.queues.get(TIMER_TOPIC, 0), offset, &entry, |timer| {
             end(broker, mastership, rank, timer, batch)
         })?;
     }

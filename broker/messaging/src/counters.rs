@@ -1,9 +1,0 @@
-//! Counts the traffic: `statistics` for RocketMQ's tools, `metrics` for Prometheus.
-
-mod flows;
-pub(crate) mod metrics;
-pub(crate) mod statistics;
-
-pub use metrics::{Metrics, labels, millis};
-pub use statistics::traffic::{Traffic, Unit};
-pub use statistics::{Rates, Totals};

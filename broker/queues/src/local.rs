@@ -1,0 +1,97 @@
+//! Reads only the log of this replica, and so misses what is in packs. That is right for system topics and light
+//! queues, which have no packs, and for questions about the log itself.
+
+use crate::{Queue, Queues};
+use proto::Offset;
+use proto::queue_entry::QueueEntry;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use store::{FoundByKey, GetResult, LogSlice, Store, StoreError};
+
+/// Entries in one read, if a queue goes on with blank slots.
+const BLANK_BATCH: i64 = 4_096;
+
+impl Queues {
+    pub fn local_ids(&self, topic: &str) -> Vec<i32> {
+        self.store.queues_with_messages(topic)
+    }
+
+    /// The topics with messages whose names begin with `prefix`.
+    pub fn local_topics(&self, prefix: &str) -> Vec<Arc<str>> {
+        self.store.topics_with_messages(prefix)
+    }
+
+    /// Each queue that has files, as its topic and id.
+    pub fn local_queues(&self) -> Vec<(Arc<str>, i32)> {
+        self.store.queues()
+    }
+
+    /// See [`Store::query`]. The older messages come from [`Queues::packed_by_key`].
+    pub fn local_by_key(
+        &self,
+        topic: &str,
+        key: &str,
+        max_messages: usize,
+        max_bytes: usize,
+        times: RangeInclusive<i64>,
+    ) -> Result<FoundByKey, StoreError> {
+        self.store.query(topic, key, max_messages, max_bytes, times)
+    }
+}
+
+impl Queue<'_> {
+    pub fn local_bounds(self) -> Option<(i64, i64)> {
+        self.queues.store.queue_bounds(self.topic, self.id)
+    }
+
+    /// See [`Store::known_bounds`].
+    pub fn local_known_bounds(self) -> (i64, i64) {
+        self.queues.store.known_bounds(self.topic, self.id)
+    }
+
+    /// See [`Store::entries`].
+    pub fn local_entries(self, offset: i64, count: i64) -> Result<Vec<QueueEntry>, StoreError> {
+        self.queues.store.entries(self.topic, self.id, offset, count)
+    }
+
+    /// The record of the entry at `offset`. See [`Store::waiting_record`].
+    pub fn local_record(self, offset: i64, entry: &QueueEntry) -> Result<Option<LogSlice>, StoreError> {
+        self.queues.store.waiting_record((self.topic, self.id, offset), entry)
+    }
+
+    /// Reads one message from `offset` on.
+    pub fn local_next(self, offset: i64) -> GetResult {
+        self.queues.store.get(self.topic, self.id, offset, 1, usize::MAX, &|_| true)
+    }
+
+    /// The store time of a message, in ms since 1970.
+    pub fn local_time(self, offset: i64) -> Option<i64> {
+        self.queues.store.store_time(self.topic, self.id, offset)
+    }
+
+    pub fn local_offset_by_time(self, time: i64) -> i64 {
+        self.queues.store.offset_by_time(self.topic, self.id, time)
+    }
+
+    /// Where the log has the first message from `offset` on. 0 if the queue cannot be read, so that all is kept.
+    pub fn local_position_from(self, offset: i64) -> Option<Offset> {
+        let min = self.local_bounds().map_or(offset, |(min, _)| min);
+        position_from(&self.queues.store, self.topic, self.id, offset.max(min)).unwrap_or(Some(0))
+    }
+}
+
+pub(crate) fn position_from(
+    store: &Store,
+    topic: &str,
+    queue_id: i32,
+    mut offset: i64,
+) -> Result<Option<Offset>, StoreError> {
+    let mut count = 1;
+    loop {
+        let entries = store.entries(topic, queue_id, offset, count)?;
+        match entries.iter().find(|entry| !entry.is_pre_blank()) {
+            None if !entries.is_empty() => (offset, count) = (offset + entries.len() as i64, BLANK_BATCH),
+            entry => return Ok(entry.map(|entry| entry.offset)),
+        }
+    }
+}
