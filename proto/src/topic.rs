@@ -40,6 +40,8 @@ pub const TRANS_HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 pub const TRANS_OP_HALF_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 pub const TRANS_CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 pub const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
+/// Has the messages that have become due while their topic was deleted, until that is undone.
+pub const PARKED_TOPIC: &str = "rmq_sys_BATON_PARKED";
 /// Prefix of system topics.
 pub const SYSTEM_TOPIC_PREFIX: &str = "rmq_sys_";
 pub const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
@@ -62,7 +64,8 @@ const SYSTEM_TOPICS: [&str; 9] = [
 ];
 
 /// Topics that clients may not send to.
-const NOT_ALLOWED_SEND: [&str; 7] = [
+const NOT_ALLOWED_SEND: [&str; 8] = [
+    PARKED_TOPIC,
     SCHEDULE_TOPIC,
     TIMER_TOPIC,
     TRANS_HALF_TOPIC,
@@ -88,10 +91,12 @@ pub const TRANSACTION_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
 /// Whether the offsets of this group are a broker's own progress, and no consumer's.
 pub fn is_brokers_group(group: &str) -> bool {
-    [TRANSACTION_GROUP, REVIVE_GROUP, DEAD_LETTER_GROUP].contains(&group)
+    [TRANSACTION_GROUP, REVIVE_GROUP, DEAD_LETTER_GROUP, PARKED_GROUP].contains(&group)
 }
 /// The group whose consumer offsets say which dead letters have been appended again.
 pub const DEAD_LETTER_GROUP: &str = "CID_RMQ_SYS_DEAD_LETTERS";
+/// The group whose consumer offset is the progress in [`PARKED_TOPIC`].
+pub const PARKED_GROUP: &str = "CID_RMQ_SYS_PARKED";
 /// The group whose consumer offsets are the progress in the records of pops.
 pub const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 const SYSTEM_GROUP_PREFIX: &str = "CID_RMQ_SYS_";

@@ -5,11 +5,12 @@
 
 mod export;
 mod file;
+mod losses;
 mod plan;
 mod tables;
 
 use super::{Common, one_line};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use client::AdminError;
 use file::ClusterFile;
 use plan::{Plan, Step};
@@ -32,6 +33,9 @@ pub struct ApplyArgs {
     /// Also remove the topics, groups and users that the file lacks
     #[arg(long)]
     prune: bool,
+    /// Also make the changes that shorten a retention, let unread messages expire, or end an order
+    #[arg(long)]
+    accept_losses: bool,
     #[command(flatten)]
     cluster: ExportArgs,
 }
@@ -63,7 +67,7 @@ pub async fn apply(args: ApplyArgs) -> anyhow::Result<()> {
     const UNCHANGED: &str = "nothing was changed";
     let file = ClusterFile::read(&args.file).context(UNCHANGED)?;
     let (admin, cluster) = args.cluster.read(args.prune).await.context(UNCHANGED)?;
-    let Plan { steps, mut lines, pruned_topics } = plan::of(&file, &cluster, args.prune).context(UNCHANGED)?;
+    let Plan { steps, mut lines, losses, pruned_topics } = plan::of(&file, &cluster, args.prune).context(UNCHANGED)?;
     for Step { master, request } in steps.iter().filter(|step| step.is_list()) {
         let checked = admin.succeed(master, request.clone().with_ext(CHECK_ONLY, true)).await;
         checked.map_err(|refusal| file.locate(request.code, refusal)).context(UNCHANGED)?;
@@ -77,6 +81,7 @@ pub async fn apply(args: ApplyArgs) -> anyhow::Result<()> {
         }
         lines.push(format!("- topic {topic} on {}: loses {messages} messages", sets.join(", ")));
     }
+    lines.extend(losses.iter().map(|loss| format!("! {loss}")));
     for line in &lines {
         let line =
             if args.cluster.common.json { serde_json::json!({ "change": line }).to_string() } else { one_line(line) };
@@ -87,6 +92,9 @@ pub async fn apply(args: ApplyArgs) -> anyhow::Result<()> {
     }
     if args.dry_run {
         return Ok(());
+    }
+    if let Some(loss) = losses.first().filter(|_| !args.accept_losses) {
+        bail!("{UNCHANGED}: {loss}. Put the line back into the file, or accept each line with `!` by --accept-losses");
     }
     for Step { master, request } in steps {
         admin.succeed(&master, request).await.context("only a part was changed; run this again")?;

@@ -13,6 +13,7 @@
 //! *records* them. A set deletes something only when an entry says so, never because one is missing.
 
 mod agreement;
+pub mod deletion;
 pub mod follow;
 pub mod layout;
 pub mod propose;
@@ -20,6 +21,7 @@ pub mod record;
 mod users;
 
 pub use agreement::Agreement;
+pub use deletion::Deletion;
 pub use users::OwnUsers;
 
 use crate::settings::Stamp;
@@ -87,7 +89,8 @@ pub struct Entry {
     pub key: Key,
     /// Each change raises it by one.
     pub version: u64,
-    /// `None` for a deleted topic or group. The entry stays, so that no older copy brings that back.
+    /// `None` for a group or topic that is deleted for good. The entry stays, so that no older copy brings
+    /// that back.
     pub value: Option<Value>,
 }
 
@@ -113,6 +116,9 @@ pub struct Topic {
     /// Of a FIFO topic, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub layouts: Vec<Layout>,
+    /// The last deletion, until it is undone. From [`proto::release::DELETED_ENTRY_FORMAT`] on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<Box<Deletion>>,
 }
 
 /// A set's part of a topic.
@@ -127,12 +133,15 @@ pub struct Placement {
     /// An operator has deleted the topic, and the set has yet to confirm that.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
+    /// An operator has undone the deletion with this id, and the set has yet to confirm that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undoes: Option<u64>,
 }
 
 impl Placement {
     pub fn of(config: &TopicConfig) -> Placement {
         let TopicConfig { read_queue_nums: read, write_queue_nums: write, perm, order, .. } = *config;
-        Placement { read, write, perm, order, is_deleted: false }
+        Placement { read, write, perm, order, is_deleted: false, undoes: None }
     }
 
     pub fn readable(&self) -> i32 {
@@ -234,7 +243,12 @@ impl Declaration {
         if let Value::Set(state) = self.value(Kind::Set, set)? { Some(*state) } else { None }
     }
 
+    /// `None` if no set has the topic.
     pub fn topic(&self, name: &str) -> Option<&Topic> {
+        self.topic_or_deleted(name).filter(|topic| !topic.placements.is_empty())
+    }
+
+    fn topic_or_deleted(&self, name: &str) -> Option<&Topic> {
         if let Value::Topic(topic) = self.value(Kind::Topic, name)? { Some(topic) } else { None }
     }
 
@@ -294,6 +308,15 @@ impl Declaration {
     /// The next version of an entry. `None` if it has this value already.
     fn revised(&self, kind: Kind, name: &str, value: Option<Value>) -> Option<Entry> {
         (self.value(kind, name) != value.as_ref()).then(|| self.next(kind, name, value))
+    }
+
+    /// Like [`Declaration::revised`]. Of a topic that no set has, only the deletion stays.
+    fn revised_topic(&self, name: &str, topic: Topic) -> Option<Entry> {
+        let topic = match topic.placements.is_empty() {
+            true => topic.deletion.map(|deletion| Topic { deletion: Some(deletion), ..Topic::default() }),
+            false => Some(topic),
+        };
+        self.revised(Kind::Topic, name, topic.map(Value::Topic))
     }
 
     fn next(&self, kind: Kind, name: &str, value: Option<Value>) -> Entry {

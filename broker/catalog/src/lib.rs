@@ -45,4 +45,6 @@ pub use progress::pops::{InFlight, InFlightRun, PopChange, PopProgress};
 pub use progress::snapshot::{ByQueue, OffsetFile, WITH_POPS};
 pub use progress::update::{Edit, Update};
 pub use progress::{Clamped, Progress, ReadFrom};
-pub use settings::{Change, MOST_GROUPS, MOST_TOPICS, Settings, Stamp, attributes, deleted_topics, groups, topics};
+pub use settings::{
+    Change, MOST_GROUPS, MOST_TOPICS, Settings, Stamp, attributes, deleted_topics, groups, holds, topics,
+};

@@ -6,6 +6,7 @@ pub mod attributes;
 pub mod deleted_topics;
 pub(crate) mod delta;
 pub mod groups;
+pub mod holds;
 pub(crate) mod owner;
 pub mod topics;
 
@@ -14,6 +15,7 @@ use attributes::Attributes;
 use auth::Directory;
 use deleted_topics::DeletedTopic;
 use groups::{GroupFact, GroupTable};
+use holds::Hold;
 use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SubscriptionGroupConfig, TopicConfig};
 use proto::topic::{group_of, is_system_topic};
 use proto::{Epoch, Offset};
@@ -73,6 +75,9 @@ pub enum Change {
     EndUndeletion(String),
     /// Forgets the deleted topics that have expired in a log that begins at this offset.
     ExpireDeletedTopics(Offset),
+    /// Comes with a change that would let these messages expire.
+    Hold(Vec<Hold>),
+    ExpireHolds,
     PutGroup(SubscriptionGroupConfig),
     CreateGroup(SubscriptionGroupConfig),
     /// Notes what the master has seen of a group.
@@ -137,7 +142,9 @@ impl Settings {
             }
             Change::LimitDeletion(name, below) => touched.topics = self.topics.limit_deletion(name, below, at),
             Change::EndDeletion(name, epoch, end) => touched.topics = self.topics.end_deletion(&name, epoch, end, at),
-            Change::KeepDeletedTopic(topic) => touched.topics = self.topics.change_deleted(at, |it| it.keep(topic)),
+            Change::KeepDeletedTopic(topic) => {
+                touched.topics = self.topics.change_deleted(at, |it| it.keep(topic, at.now_ms))
+            }
             Change::BeginUndeletion(name, to) => {
                 touched.topics = self.topics.change_deleted(at, |it| it.begin(name, to))
             }
@@ -145,6 +152,10 @@ impl Settings {
             Change::ExpireDeletedTopics(log_min) => {
                 touched.topics = self.topics.change_deleted(at, |it| it.expire(at.now_ms, log_min));
             }
+            Change::Hold(added) => {
+                touched.topics = self.topics.change_holds(at, |holds| added.into_iter().for_each(|it| holds.add(it)));
+            }
+            Change::ExpireHolds => touched.topics = self.topics.change_holds(at, |holds| holds.expire(at.now_ms)),
             Change::CreateGroup(config) if self.groups.get(&config.group_name).is_some() => {}
             Change::CreateGroup(config) | Change::PutGroup(config) => touched.groups = self.groups.put(config, at),
             Change::NoteGroup(name, fact) => touched.groups = self.groups.note(&name, fact, at),
@@ -190,7 +201,9 @@ impl Settings {
         let Some(topic) = ended else { return Touched::default() };
         let present = self.topics.config(name).map_or(0, |it| it.read_queue_nums.max(it.write_queue_nums));
         let read_queue_nums = topic.config.read_queue_nums.max(present);
-        self.topics.put(TopicConfig { read_queue_nums, ..topic.config.clone() }, at);
+        let attributes =
+            attributes::undeleted(&topic.config.attributes, self.topics.config(name).map(|it| &it.attributes));
+        self.topics.put(TopicConfig { read_queue_nums, attributes, ..topic.config.clone() }, at);
         topic.modes.iter().for_each(|mode| _ = self.set_mode(mode.clone()));
         Touched { topics: true, modes: !topic.modes.is_empty(), ..Touched::default() }
     }

@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod declaration;
 pub(crate) mod deletions;
+mod holds;
 mod lite_expiry;
 pub(crate) mod on_demand;
 mod undeletions;

@@ -4,11 +4,11 @@ use crate::broker::Broker;
 use crate::consume::group_facts;
 use crate::produce::deduplication;
 use crate::settings::declaration;
-use crate::waiting::{delay, pop, retry_transfer, timers, transactions};
+use crate::waiting::{delay, parked, pop, retry_transfer, timers, transactions};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join};
 use node::clock::monotonic_ms;
-use proto::topic::TIMER_TOPIC;
+use proto::topic::{PARKED_TOPIC, TIMER_TOPIC};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +23,7 @@ impl Broker {
             pop::revive::run(self.clone(), stop.clone()).boxed(),
             retry_transfer::run(self.clone(), stop.clone()).boxed(),
             timers::run(self.clone(), stop.clone()).boxed(),
+            parked::run(self.clone(), stop.clone()).boxed(),
             deduplication::run(self.clone(), stop.clone()).boxed(),
             group_facts::run(self.clone(), stop.clone()).boxed(),
             declaration::run(self.clone(), stop.clone()).boxed(),
@@ -48,8 +49,10 @@ impl Broker {
 async fn wake_readers(broker: Arc<Broker>, stop: CancellationToken) {
     while let Some(grown) = stop.run_until_cancelled(broker.store.dispatched()).await {
         for queue in &grown {
-            if &*queue.topic == TIMER_TOPIC {
-                broker.waiting.wake_timers();
+            match &*queue.topic {
+                TIMER_TOPIC => broker.waiting.wake_timers(),
+                PARKED_TOPIC => broker.waiting.has_parked.notify_one(),
+                _ => {}
             }
             broker.long_polling.grown(queue);
             broker.held_pops.grown(&queue.topic, queue.queue_id);

@@ -1,5 +1,6 @@
 //! Messages that wait before they come to their consumers: for a `delay` level, as `timers`, in `transactions`,
-//! and after a `pop`. Begin with `runner`, which drives all four kinds. `dead_letters` wait for an operator.
+//! and after a `pop`. Begin with `runner`, which drives all four kinds. `dead_letters` wait for an operator,
+//! and so do `parked` messages, whose topic is deleted.
 //! `retry_transfer` brings retries to a group that has changed between pulls and pops.
 
 mod clock_set_back;
@@ -7,6 +8,7 @@ mod dead_letters;
 pub(crate) mod delay;
 mod escape;
 pub(crate) mod hand_over;
+pub(crate) mod parked;
 pub(crate) mod pop;
 pub(crate) mod retry_transfer;
 mod runner;

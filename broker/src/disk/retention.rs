@@ -284,7 +284,11 @@ impl KeptFrom {
             FreeSpace::Forced => Offset::MAX,
             // Any message may be unread, until a master's tables say otherwise.
             _ if broker.check_tables().is_err() => 0,
-            _ => UnreadMessages::with_packs_below(broker, packs_count_below(broker, needed_from)).first_position(),
+            _ => {
+                let unread = UnreadMessages::with_packs_below(broker, packs_count_below(broker, needed_from));
+                let held = if free == FreeSpace::Enough { unread.first_held_position() } else { Offset::MAX };
+                unread.first_position().min(held)
+            }
         };
         KeptFrom { members, waiting, all: members.min(others).min(dispatched).min(waiting).min(unread) }
     }

@@ -51,9 +51,9 @@ async fn remove(broker: Arc<Broker>, topic: String, reach: Reach) -> HandledNow 
 pub(super) fn undelete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let UndeleteTopicRequest { topic, earlier } = header(&command)?;
     only_on_master(&server.broker)?;
-    let broker = server.broker.clone();
+    let (broker, undoes_earlier) = (server.broker.clone(), earlier == Some(true));
     detached(&server.deletion_tasks, async move {
-        if !settings::undelete_topic(&broker, &topic, earlier == Some(true)).await.map_err(failed)? {
+        if !settings::undelete_topic(&broker, &topic, undoes_earlier).await.map_err(failed)? {
             let remark = format!("this broker set keeps no deleted topic {}", proto::printable(&topic));
             return Err(refuse(response::TOPIC_NOT_EXIST, remark));
         }
@@ -61,7 +61,8 @@ pub(super) fn undelete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame
         let queues = broker.queues.ids(&topic).into_iter().filter_map(bounds);
         let messages = queues.map(|(min, end)| end - min).sum();
         let earlier = broker.catalog.settings().topics.deleted().of(&topic).count() as i64;
-        Ok(success().with_header(&UndeleteTopicResponse { messages, earlier }))
+        let in_all_sets = Some(!undoes_earlier && broker.declares_deletions() && broker.is_declarable(&topic));
+        Ok(success().with_header(&UndeleteTopicResponse { messages, earlier, in_all_sets }))
     })
 }
 

@@ -64,6 +64,10 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
             search_packs(&broker, &request, &mut offsets).await?;
         }
         let (group, topic) = (&request.group, &request.topic);
+        let moves_on = |(id, to): (&i32, &i64)| broker.catalog.offset(group, topic, *id).unwrap_or(0) < *to;
+        if offsets.iter().any(moves_on) {
+            broker.hold_unread(group, [topic.clone()].into()).await.map_err(refusal)?;
+        }
         let broadcasts = broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
         // Consumers that pop cannot move themselves.
         let pops = broker.clients.lock().consumers(group).is_some_and(|it| it.only_pop());
@@ -293,6 +297,10 @@ pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
         if let Some(create) = super::groups::created_on_demand(&broker, &request.dest_group)? {
             broker.change(vec![create]).await.map_err(refusal)?;
         }
+        broker
+            .hold_unread(&request.dest_group, broker.catalog.topics_of(&request.dest_group))
+            .await
+            .map_err(refusal)?;
         let moving = broker.clone();
         long_work(&broker, LongWork::Offsets, move || move_to_other_group(&moving, &request)).await?;
         keep_offsets(&broker).await?;
@@ -334,6 +342,7 @@ pub(super) fn delete_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
     }
     let broker = broker.clone();
     later(async move {
+        broker.hold_unread(&group, [topic.clone()].into()).await.map_err(refusal)?;
         let deleting = broker.clone();
         long_work(&broker, LongWork::Offsets, move || {
             deleting.delete_offsets(&group, &topic);

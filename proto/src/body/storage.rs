@@ -46,7 +46,7 @@ impl TopicStorage {
         let groups = self.groups.iter().map(|it| format!("group {it}"));
         let reasons: Vec<_> = groups.chain(self.reserve_hours.map(|it| format!("reserve.time={it}"))).collect();
         match reasons.is_empty() {
-            true if self.pack_bytes() > 0 => "dead letters or an undeletion".to_owned(),
+            true if self.pack_bytes() > 0 => "dead letters, or the time in which a command can be undone".to_owned(),
             true => "fileReservedTime".to_owned(),
             false => reasons.join(", "),
         }

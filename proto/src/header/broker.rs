@@ -88,6 +88,8 @@ header! {
         messages: i64 = "messages",
         /// How many earlier deletions of this name can be undone.
         earlier: i64 = "earlier",
+        /// Whether the sets that are away bring the topic back by themselves.
+        in_all_sets: Option<bool> = "inAllSets",
     }
     /// INVOKE_BROKER_TO_RESET_OFFSET (222), operator to broker, and RESET_CONSUMER_CLIENT_OFFSET (220), broker to
     /// client.

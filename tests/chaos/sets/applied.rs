@@ -66,7 +66,7 @@ fn a_file_is_applied_once_exported_and_pruned() {
     let said = sets.apply(smaller, &["--prune"]).unwrap();
     for line in [
         "- topic audit on broker-b: loses 1 messages",
-        "- group billing: loses",
+        "- group billing: its unread messages expire",
         "- policy of shop",
         "~ user shop: limitMessages",
     ] {

@@ -1,6 +1,7 @@
 //! Compares a file with a cluster, and lists the requests that make them equal. Pure.
 
 use super::file::{ClusterFile, User};
+use super::losses;
 use super::tables::{Cluster, Tables};
 use auth::{Change, Directory};
 use proto::body::{AclInfo, ON_EVERY_SET, TopicConfig, UserInfo};
@@ -19,6 +20,8 @@ pub(super) struct Plan {
     pub steps: Vec<Step>,
     /// What differs, each thing once.
     pub lines: Vec<String>,
+    /// What the changed entries cost. It needs a consent.
+    pub losses: BTreeSet<String>,
     /// With the sets that lose them, and their masters.
     pub pruned_topics: BTreeMap<String, Vec<(String, String)>>,
 }
@@ -95,6 +98,7 @@ impl Planner<'_> {
                 }
                 Some(_) => continue,
             });
+            self.plan.losses.extend(present.into_iter().flat_map(|present| losses::of_topic(present, &wanted)));
             let attributes = signed(present.map(|it| &it.attributes), &wanted.attributes);
             by_reach[usize::from(is_everywhere)].push(TopicConfig { attributes, ..wanted });
         }
@@ -119,6 +123,7 @@ impl Planner<'_> {
                 }
                 Some(_) => continue,
             });
+            self.plan.losses.extend(present.and_then(|present| losses::of_group(present, &wanted)));
             wanted.attributes = signed(present.map(|it| &it.attributes), &wanted.attributes);
             changed.push(wanted);
         }
@@ -207,8 +212,9 @@ impl Planner<'_> {
         }
         let groups: BTreeSet<&String> = file.groups.iter().map(|group| &group.name).collect();
         for group in tables.groups.keys().filter(|name| !groups.contains(name)) {
-            self.plan.lines.push(format!("- group {group}: loses its offsets, and its unread messages may expire"));
-            let header = DeleteSubscriptionGroupRequest { group_name: group.clone(), clean_offset: Some(true) };
+            self.plan.lines.push(format!("- group {group}: its unread messages expire after fileReservedTime"));
+            // The offsets stay, so that the group goes on if its entry returns.
+            let header = DeleteSubscriptionGroupRequest { group_name: group.clone(), clean_offset: Some(false) };
             self.send(Frame::request(request::DELETE_SUBSCRIPTIONGROUP).with_header(&header));
         }
         let users: BTreeSet<&String> =

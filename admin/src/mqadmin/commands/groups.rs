@@ -237,8 +237,8 @@ async fn delete(context: &Context, given: &Given) -> anyhow::Result<()> {
     }
     if unread.get() > 0 {
         note(&format!(
-            "group {group} had {} unread messages. If this was a mistake, run updateSubGroup before they expire, \
-             resetOffsetByTime if the offsets are removed, and undeleteTopic for {} if that is deleted",
+            "group {group} had {} unread messages. They stay for fileReservedTime. If this was a mistake, run \
+             updateSubGroup, resetOffsetByTime if the offsets are removed, and undeleteTopic for {} if that is deleted",
             unread.get(),
             retry_topic(group)
         ));

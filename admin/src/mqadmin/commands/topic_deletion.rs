@@ -131,7 +131,7 @@ async fn undelete(context: &Context, given: &Given) -> anyhow::Result<()> {
     let (topic, cluster) = (given.required("t"), given.required("c"));
     let header = UndeleteTopicRequest { topic: topic.to_owned(), earlier: Some(given.has("e")) };
     let admin = context.admin.with_timeout(LONGEST_UNDELETION);
-    let (back, earlier) = (RefCell::new(Vec::new()), Cell::new(0));
+    let (back, earlier, in_all_sets) = (RefCell::new(Vec::new()), Cell::new(0), Cell::new(false));
     let undelete = async |Server { address, broker_set, .. }: &Server| {
         let answer =
             match admin.succeed(address, Frame::request(request::BATON_UNDELETE_TOPIC).with_header(&header)).await {
@@ -140,10 +140,18 @@ async fn undelete(context: &Context, given: &Given) -> anyhow::Result<()> {
             };
         let config = context.admin.topic_config(address, topic).await?;
         back.borrow_mut().push((broker_set.clone(), config));
+        in_all_sets.set(in_all_sets.get() || answer.in_all_sets == Some(true));
         earlier.set(answer.earlier.max(earlier.get()));
         Ok(format!("undelete topic [{topic}] in {broker_set} success: it has {} messages.\n", answer.messages))
     };
-    Servers::Masters.find(context, given).await?.each(undelete).await?.result()?;
+    let mut masters = Servers::Masters.find(context, given).await?;
+    let away = std::mem::take(&mut masters.missing);
+    let mut outcome = masters.each(undelete).await?;
+    match in_all_sets.get() {
+        true => away.iter().for_each(|why| note(&format!("{why}; it brings its part back when it serves again"))),
+        false => outcome.failed.extend(away),
+    }
+    outcome.result()?;
     let back = back.into_inner();
     ensure!(!back.is_empty(), "no master of cluster {cluster} keeps a deleted topic {topic}; names are case-sensitive");
     if back.iter().any(|(_, it)| it.order) {

@@ -1,7 +1,7 @@
 //! What a set changes in its own tables, because the declaration says so.
 
 use super::users::policy;
-use super::{Agreement, Entry, Kind, OwnUsers, Placement, Topic, Value, without_facts};
+use super::{Agreement, Entry, Kind, OwnUsers, Placement, Topic, Value, deletion, without_facts};
 use crate::groups::GroupFact;
 use crate::settings::{Change, Settings};
 use proto::body::{SetState, SubscriptionGroupConfig, TopicConfig};
@@ -12,7 +12,8 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub struct Arrival {
     pub changes: Vec<Change>,
-    pub deleted_topics: Vec<String>,
+    /// Each with the id of its deletion.
+    pub deleted_topics: Vec<(String, Option<u64>)>,
 }
 
 /// A set that has no copy of the declaration, `is_first_reading`, has lost its disks or is restored. It gets the topics
@@ -33,7 +34,7 @@ pub fn arrival(settings: &Settings, set: &str, is_first_reading: bool, mut entri
                 let was_deleted =
                     known.topic(name).and_then(|it| it.placements.get(set)).is_some_and(|it| it.is_deleted);
                 if placement.is_deleted && !was_deleted && settings.topics.get(name).is_some() {
-                    arrival.deleted_topics.push(name.to_owned());
+                    arrival.deleted_topics.push((name.to_owned(), deletion::id(topic, set)));
                 } else if !placement.is_deleted && is_first_reading {
                     arrival.changes.extend(creation(settings, name, topic, placement));
                 }
@@ -57,7 +58,7 @@ fn creation(settings: &Settings, name: &str, topic: &Topic, placement: &Placemen
 
 pub fn topic(settings: &Settings, set: &str, name: &str) -> Option<Change> {
     let declaration = &settings.declaration;
-    let topic = declaration.topic(name)?;
+    let topic = declaration.topic(name).filter(|_| !deletion::is_being_undone(settings, set, name))?;
     let Some(own) = settings.topics.config(name) else {
         let placement = topic.on_every_set.filter(|_| declaration.state(set) == Some(SetState::Serving))?;
         return creation(settings, name, topic, &placement);

@@ -15,7 +15,7 @@ pub enum Reach {
 
 /// The set records its queues once it has them, so that nobody sends to them earlier.
 pub fn put_topic(declaration: &Declaration, set: &str, config: &TopicConfig, reach: Option<Reach>) -> Option<Entry> {
-    let mut topic = declaration.topic(&config.topic_name).cloned().unwrap_or_default();
+    let mut topic = declaration.topic_or_deleted(&config.topic_name).cloned().unwrap_or_default();
     let is_new = declaration.placements(&topic).next().is_none();
     // In a dispute this set's attributes would erase those of others. It ends when the sets record equal ones.
     if is_new || topic.attributes.agreed().is_some() {
@@ -30,15 +30,6 @@ pub fn put_topic(declaration: &Declaration, set: &str, config: &TopicConfig, rea
         None => topic.on_every_set,
     };
     declaration.revised(Kind::Topic, &config.topic_name, Some(Value::Topic(topic)))
-}
-
-/// This set deletes its own part itself, and records that.
-pub fn delete_topic(declaration: &Declaration, set: &str, name: &str, reach: Reach) -> Option<Entry> {
-    let mut topic = declaration.topic(name)?.clone();
-    topic.on_every_set = None;
-    let others = topic.placements.iter_mut().filter(|(other, _)| reach == Reach::AllSets && *other != set);
-    others.for_each(|(_, placement)| placement.is_deleted = true);
-    declaration.revised(Kind::Topic, name, Some(Value::Topic(topic)))
 }
 
 pub fn put_group(settings: &Settings, config: &SubscriptionGroupConfig, now_ms: i64) -> Option<Entry> {

@@ -2,7 +2,7 @@
 
 use super::layout::Queues;
 use super::users::policy;
-use super::{Agreement, Entry, Group, Kind, OwnUsers, Placement, Value, without_facts};
+use super::{Agreement, Entry, Group, Kind, OwnUsers, Placement, Value, deletion, without_facts};
 use crate::settings::Settings;
 use std::collections::BTreeSet;
 
@@ -20,7 +20,11 @@ pub struct Recorder<'a> {
 impl Recorder<'_> {
     pub fn topic(&self, name: &str, queues: &dyn Queues) -> Option<Entry> {
         let Recorder { set, settings: Settings { declaration, topics, .. }, insists } = *self;
-        let mut topic = declaration.topic(name).cloned().unwrap_or_default();
+        if deletion::is_being_undone(self.settings, set, name) {
+            return None;
+        }
+        let mut topic = declaration.topic_or_deleted(name).cloned().unwrap_or_default();
+        deletion::forget_expired(&mut topic, self.settings, set, name);
         let is_known = declaration.placements(&topic).next().is_some();
         let own = topics.config(name);
         let was_placed = match own {
@@ -38,7 +42,7 @@ impl Recorder<'_> {
             }
         }
         topic.layouts = declaration.next_layouts(name, &topic, set, queues);
-        declaration.revised(Kind::Topic, name, (!topic.placements.is_empty()).then_some(Value::Topic(topic)))
+        declaration.revised_topic(name, topic)
     }
 
     /// `read` are the topics in which the group has offsets.

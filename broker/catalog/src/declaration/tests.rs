@@ -56,7 +56,8 @@ impl Cluster {
         let entries: Vec<_> = entries.into_iter().map(Arc::new).collect();
         for set in Vec::from_iter(self.0.keys().copied()) {
             let arrival = follow::arrival(&self.0[set], set, false, entries.clone());
-            self.change(set, arrival.deleted_topics.into_iter().map(Change::RemoveTopic).chain(arrival.changes));
+            let removals = arrival.deleted_topics.into_iter().map(|(name, _)| Change::RemoveTopic(name));
+            self.change(set, removals.chain(arrival.changes));
         }
     }
 
@@ -125,7 +126,7 @@ fn a_topic_is_deleted_once_and_never_because_an_entry_lacks_it() {
     cluster.write([Entry { version: 10, value: None, ..known.clone() }, Entry { version: 11, ..known }]);
     assert!(cluster.0["b"].topics.get("T").is_some());
 
-    cluster.write(propose::delete_topic(cluster.declaration(), "a", "T", Reach::AllSets));
+    cluster.write(deletion::delete(&cluster.0["a"], "a", "T", Reach::AllSets, None));
     assert!(cluster.0["b"].topics.get("T").is_none());
     cluster.change("b", [Change::CreateTopic(topics::derived("T".into(), 1))]);
     cluster.write(propose::put_topic(cluster.declaration(), "a", &topics::derived("T".into(), 1), None));

@@ -110,6 +110,18 @@ pub fn reserved_ms(topic: &TopicConfig) -> Option<i64> {
     at_least(topic.attributes.get(RESERVE_TIME)?, 0).map(|hours| hours.saturating_mul(HOUR_MS))
 }
 
+/// The attributes of a topic whose deletion is undone. If it was created again meanwhile, the `present` attributes fill
+/// the gaps, but none of them lets a message expire sooner.
+pub fn undeleted(deleted: &Attributes, present: Option<&Attributes>) -> Attributes {
+    let mut merged = present.cloned().unwrap_or_default();
+    merged.remove(EXPIRE_UNREAD);
+    let hours = |attributes: &Attributes| at_least(attributes.get(RESERVE_TIME)?, 0);
+    let longer = merged.get(RESERVE_TIME).filter(|_| hours(&merged) > hours(deleted)).cloned();
+    merged.extend(deleted.clone());
+    merged.extend(longer.map(|hours| (RESERVE_TIME.to_owned(), hours)));
+    merged
+}
+
 /// What a topic may take in one broker set.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {

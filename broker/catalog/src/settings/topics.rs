@@ -3,6 +3,7 @@
 use super::Stamp;
 use super::deleted_topics::DeletedTopics;
 use super::delta::Puts;
+use super::holds::Holds;
 use proto::body::{DataVersion, TopicConfig};
 use proto::topic::{self, perm};
 use proto::{Epoch, Offset};
@@ -21,6 +22,7 @@ pub struct TopicTable {
     /// For the light queues among them: where the log ended at their removal.
     deleted_below: BTreeMap<String, Offset>,
     deleted: Arc<DeletedTopics>,
+    holds: Arc<Holds>,
 }
 
 /// A topic with the settings version that created it.
@@ -49,6 +51,8 @@ pub struct TopicFile {
     /// From [`proto::release::UNDELETE_FORMAT`] on.
     #[serde(skip_serializing_if = "DeletedTopics::is_empty")]
     pub deleted: Arc<DeletedTopics>,
+    #[serde(skip_serializing_if = "Holds::is_empty")]
+    pub holds: Arc<Holds>,
 }
 
 impl TopicTable {
@@ -57,9 +61,10 @@ impl TopicTable {
             config.topic_name.clone_from(&name);
             (Arc::from(name), Topic { config: Arc::new(config), created: 0 })
         };
-        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below, deleted } = file;
+        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below, deleted, holds } =
+            file;
         let topics = topic_config_table.into_iter().map(entry).collect();
-        TopicTable { version, topics, being_deleted, deleted_below, deleted }
+        TopicTable { version, topics, being_deleted, deleted_below, deleted, holds }
     }
 
     pub fn to_file(&self) -> TopicFile {
@@ -69,6 +74,7 @@ impl TopicTable {
             being_deleted: self.being_deleted.clone(),
             deleted_below: self.deleted_below.clone(),
             deleted: self.deleted.clone(),
+            holds: self.holds.clone(),
         }
     }
 
@@ -150,13 +156,16 @@ impl TopicTable {
 
     /// False if `change` changes nothing.
     pub(super) fn change_deleted(&mut self, at: Stamp, change: impl FnOnce(&mut DeletedTopics)) -> bool {
-        let mut next = DeletedTopics::clone(&self.deleted);
-        change(&mut next);
-        let has_changed = next != *self.deleted;
-        if has_changed {
-            (self.deleted, self.version) = (Arc::new(next), at.after(&self.version));
-        }
-        has_changed
+        change_part(&mut self.deleted, &mut self.version, at, change)
+    }
+
+    pub fn holds(&self) -> &Holds {
+        &self.holds
+    }
+
+    /// False if `change` changes nothing.
+    pub(super) fn change_holds(&mut self, at: Stamp, change: impl FnOnce(&mut Holds)) -> bool {
+        change_part(&mut self.holds, &mut self.version, at, change)
     }
 
     pub fn is_being_deleted(&self, name: &str) -> bool {
@@ -209,6 +218,22 @@ impl TopicTable {
             ..Default::default()
         })
     }
+}
+
+/// Raises the table's `version` if `change` changes this part of it.
+fn change_part<T: Clone + PartialEq>(
+    part: &mut Arc<T>,
+    version: &mut DataVersion,
+    at: Stamp,
+    change: impl FnOnce(&mut T),
+) -> bool {
+    let mut next = T::clone(part);
+    change(&mut next);
+    let has_changed = next != **part;
+    if has_changed {
+        (*part, *version) = (Arc::new(next), at.after(version));
+    }
+    has_changed
 }
 
 /// The configuration of a retry or dead-letter topic.

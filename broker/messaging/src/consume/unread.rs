@@ -1,5 +1,6 @@
 //! Finds where the unread messages of each group begin in the log, which is kept from there on. So it is for
-//! a topic with a long `reserve.time`. A message that a pack has keeps nothing.
+//! a topic with a long `reserve.time`, and for what a command has freed lately. A message that a pack has keeps
+//! nothing.
 //!
 //! A group counts for the topics in which it has an offset, and for their retry topics. These keep nothing:
 //! - the groups of tools, and broadcasting groups, whose offsets only their consumers know;
@@ -41,6 +42,8 @@ pub struct UnreadMessages {
     groups: Vec<Unread>,
     /// By topic: the oldest message that `reserve.time` or an earlier pack keeps, and that only the log has.
     reserved: BTreeMap<String, Offset>,
+    /// The same for what [`catalog::holds`] keep. They give way on a disk that is almost full.
+    held: BTreeMap<String, Offset>,
 }
 
 impl UnreadMessages {
@@ -91,7 +94,14 @@ impl UnreadMessages {
                 reserved.entry(topic.to_owned()).and_modify(|it| *it = position.min(*it)).or_insert(position);
             }
         }
-        UnreadMessages { groups, reserved }
+        // Read last, because a group is moved after its hold is made.
+        let (settings, now_ms) = (broker.catalog.settings(), wall_ms());
+        let holds = settings.topics.holds();
+        let held = |topic: &str| {
+            let positions = holds.of(topic, now_ms).into_iter().filter_map(|(id, from)| only_in_log(topic, id, from));
+            Some((topic.to_owned(), positions.min()?))
+        };
+        UnreadMessages { groups, reserved, held: holds.topics().filter_map(held).collect() }
     }
 
     /// From where on the log has to stay.
@@ -106,10 +116,15 @@ impl UnreadMessages {
             .unwrap_or(Offset::MAX)
     }
 
-    /// The same for each topic.
+    /// From where on the log has to stay while the disk has room.
+    pub fn first_held_position(&self) -> Offset {
+        self.held.values().copied().min().unwrap_or(Offset::MAX)
+    }
+
+    /// The earlier of the two for each topic.
     pub fn positions(self) -> BTreeMap<String, Offset> {
         let mut positions = self.reserved;
-        for Unread { topic, position, .. } in self.groups {
+        for (topic, position) in self.groups.into_iter().map(|it| (it.topic, it.position)).chain(self.held) {
             positions.entry(topic).and_modify(|it| *it = position.min(*it)).or_insert(position);
         }
         positions

@@ -6,6 +6,7 @@ use crate::consume::unread::{UnreadMessages, is_reader};
 use crate::disk_space;
 use crate::error::ChangeError;
 use crate::mastership::Mastership;
+use catalog::holds::lower;
 use catalog::{CatalogError, NotReplicated, Pack, PackState, PackTable, attributes};
 use proto::Offset;
 use proto::topic::DLQ_PREFIX;
@@ -73,20 +74,19 @@ pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
     let mut unread = BTreeMap::<&str, BTreeMap<i32, i64>>::new();
     let all_unread = UnreadMessages::find(broker);
     for (topic, _, offsets) in all_unread.offsets() {
-        for (id, offset) in offsets {
-            let first = unread.entry(topic).or_default().entry(*id).or_insert(*offset);
-            *first = (*first).min(*offset);
-        }
+        lower(unread.entry(topic).or_default(), offsets);
     }
     let mut unneeded = Vec::new();
     let is_almost_full = disk_space::space(&broker.config.root()).is_almost_full(&broker.live());
     for topic in table.topics() {
         let (config, deleted) = (settings.topics.config(topic), settings.topics.deleted());
-        let is_undeleting = deleted.undeleted.get(topic).is_some_and(|it| it.pending.is_some());
+        let is_undeleting = deleted.is_pending(topic);
         let is_read = || broker.catalog.groups_of(topic).iter().any(|it| is_reader(broker, &settings, it));
         let has_dead_letters = topic.starts_with(DLQ_PREFIX) && !expires_unread(&settings, topic) && !is_read();
         let keepers = Keepers {
             unread: unread.remove(topic).unwrap_or_default(),
+            // From the newest settings, because a group is moved after its hold is made.
+            held: broker.catalog.settings().topics.holds().of(topic, now_ms),
             reserved_ms: config.and_then(attributes::reserved_ms),
             keeps_all: config.is_none() || is_undeleting || has_dead_letters,
             can_be_undeleted: is_undeleting || deleted.of(topic).next().is_some(),

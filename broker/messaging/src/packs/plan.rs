@@ -15,11 +15,13 @@ const PART_OF_LARGEST: u64 = 4;
 pub struct Keepers {
     /// The first offset that some group has not read, by queue id.
     pub unread: BTreeMap<i32, i64>,
+    /// The same for what a command has freed lately.
+    pub held: BTreeMap<i32, i64>,
     pub reserved_ms: Option<i64>,
     /// Whether nothing tells who needs its messages. So it is with dead letters that no group reads.
     pub keeps_all: bool,
     pub can_be_undeleted: bool,
-    /// The room on the store's disk is worth more than an undeletion, as it is for the log's files.
+    /// The room on the store's disk is worth more than the undoing of a command, as it is for the log's files.
     pub needs_room: bool,
 }
 
@@ -43,15 +45,17 @@ impl Keepers {
 
     /// `now_ms` is in ms since 1970, and the master's log begins at `log_min`.
     fn keep(&self, pack: &Pack, now_ms: i64, log_min: Offset) -> bool {
+        let has_room = !self.needs_room || pack.history.is_some();
         match pack.state {
             PackState::Dropped(_) => false,
-            PackState::Hidden => self.can_be_undeleted && (!self.needs_room || pack.history.is_some()),
+            PackState::Hidden => self.can_be_undeleted && has_room,
             PackState::Live => {
                 // Its file may be deleted at any moment, because the pack is there.
                 pack.log.end > log_min
                     || self.keeps_all
                     || self.reserved_ms.is_some_and(|it| now_ms < pack.newest_ms.saturating_add(it))
                     || has_unread(pack, &self.unread)
+                    || (has_room && has_unread(pack, &self.held))
             }
         }
     }
@@ -79,6 +83,8 @@ mod tests {
         assert_eq!([unread(2, 8), unread(2, 9), unread(1, 0)].map(keeps), [true, false, false]);
         assert_eq!([reserved(1_001), reserved(1_000), reserved(i64::MAX)].map(keeps), [true, false, true]);
         assert!(keeps(Keepers { keeps_all: true, ..Keepers::default() }));
+        let held = |needs_room| Keepers { held: [(2, 8)].into(), needs_room, ..Keepers::default() };
+        assert_eq!([held(false), held(true)].map(keeps), [true, false]);
         assert!(Keepers::default().keep(&pack, 2_000, 0), "its file is still there");
         let hidden = Pack { state: PackState::Hidden, ..pack.clone() };
         assert!(!unread(2, 0).keep(&hidden, 2_000, 100), "these are the groups of a new topic");

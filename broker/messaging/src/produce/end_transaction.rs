@@ -8,9 +8,10 @@ use crate::broker::Broker;
 use crate::config::Config;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
-use crate::settings::deletions::is_orphan;
+use crate::settings::deletions::{can_return, is_orphan};
 use crate::waiting::delay;
 use crate::waiting::hand_over::when_released;
+use crate::waiting::parked::parked;
 use crate::waiting::transactions::{self, Claim, committed, op_entry, producer_group, resumed, still_open_at};
 use ha::Ack;
 use node::clock::wall_ms;
@@ -248,13 +249,14 @@ fn append(
     let illegal = |why: String| OperationError::IllegalMessage(format!("the message cannot be committed: {why}"));
     let not_now = |why: String| OperationError::Unavailable(format!("service not available now: {why}"));
     let messages: Vec<Message> = match end {
-        // The message goes with its topic, as if it had been committed before the deletion.
-        CommitOrRollback::Commit if is_orphan(broker, half).map_err(|it| not_now(it.to_string()))? => {
-            return append(broker, half, CommitOrRollback::Rollback, half_offsets, checks);
-        }
         CommitOrRollback::Commit => {
             let message = committed(half, checks).map_err(|error| illegal(error.to_string()))?;
-            vec![delay::in_present_queue(&broker.catalog, message), op]
+            match is_orphan(broker, half).map_err(|error| not_now(error.to_string()))? {
+                false => vec![delay::in_present_queue(&broker.catalog, message), op],
+                true if can_return(broker, half) => vec![parked(message, half), op],
+                // The message goes with its topic, as if it had been committed before the deletion.
+                true => return append(broker, half, CommitOrRollback::Rollback, half_offsets, checks),
+            }
         }
         CommitOrRollback::Rollback => vec![op],
     };

@@ -1,5 +1,6 @@
 //! Changes topics, groups and users on the master.
 
+use super::holds;
 use crate::broker::Broker;
 use crate::error::ChangeError;
 use crate::mastership::Mastership;
@@ -26,6 +27,7 @@ impl Broker {
         if let Some(mastership) = self.own_mastership() {
             self.until_tables_are_adopted(&mastership).await;
         }
+        let (readers, changes) = (holds::returning_readers(self, &changes), holds::with_holds(self, changes));
         let deleted_by = tokio::time::Instant::now() + DELETION;
         let applied = loop {
             let known = versions.borrow_and_update().settings;
@@ -45,6 +47,7 @@ impl Broker {
             }
         };
         let mastership = self.mastership().ok_or(NotReplicated::Deposed)?;
+        holds::resume(self, readers);
         mastership.tables.publish();
         self.note_for_declaration(&mastership, &changes, applied);
         if applied.touched.topics {
@@ -91,7 +94,9 @@ impl Broker {
     /// configuration or the declaration, which must also hold while other replicas are down. A slave changes nothing.
     pub async fn change_locally(&self, changes: Vec<Change>) -> Result<(), CatalogError> {
         let Some(mastership) = self.own_mastership().filter(|_| !changes.is_empty()) else { return Ok(()) };
+        let (readers, changes) = (holds::returning_readers(self, &changes), holds::with_holds(self, changes));
         let applied = self.catalog.change(changes.clone()).await?;
+        holds::resume(self, readers);
         mastership.tables.publish();
         self.note_for_declaration(&mastership, &changes, applied);
         if applied.touched.topics {

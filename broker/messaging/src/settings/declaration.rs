@@ -19,7 +19,7 @@ use link::Link;
 use node::log_limiter::LogLimiter;
 use parking_lot::Mutex;
 use proto::body::DeclarationCursor;
-use proto::release::DECLARATION_FORMAT;
+use proto::release::{DECLARATION_FORMAT, DELETED_ENTRY_FORMAT};
 use proto::topic::{group_of, is_system_topic, reply_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -74,8 +74,13 @@ impl Broker {
         *self.replication.format_version().borrow() >= DECLARATION_FORMAT
     }
 
+    /// Whether a set that is away undoes a deletion by itself.
+    pub fn declares_deletions(&self) -> bool {
+        *self.replication.format_version().borrow() >= DELETED_ENTRY_FORMAT
+    }
+
     /// Each set has its own system topics, retries and dead letters.
-    pub(crate) fn is_declarable(&self, topic: &str) -> bool {
+    pub fn is_declarable(&self, topic: &str) -> bool {
         let cluster = &self.config.broker_cluster_name;
         let is_the_sets = topic == cluster || topic == self.config.broker_name || topic == reply_topic(cluster);
         !is_the_sets && !is_system_topic(topic) && group_of(topic).is_none()

@@ -10,15 +10,18 @@
 //! names its epoch, and messages of later epochs stay. A light queue needs no table, so its producers go on. Its mark
 //! also names where the log ended, and the messages behind that stay.
 //!
-//! Messages that wait for the topic stay in their system topics. They are dropped when they are due ([`is_orphan`]).
+//! Messages that wait for the topic stay in their system topics. When they are due ([`is_orphan`]) they are
+//! dropped, or [parked](crate::waiting::parked) while the deletion can be undone.
 
 use super::Declaring;
 use super::undeletions::{self, Deletion};
 use crate::append::InternalAppendError;
 use crate::broker::Broker;
 use crate::error::ChangeError;
+use catalog::declaration::deletion;
 use catalog::declaration::propose::Reach;
 use catalog::{Catalog, Change, Settings};
+use node::clock::wall_ms;
 use node::task::{self, TaskError};
 use proto::message::{Message, Record};
 use proto::pop::{RetryVersion, retry_topic};
@@ -49,15 +52,17 @@ pub async fn delete_topic(
     let Ok(()) = broker.declare(|_| Ok::<_, Infallible>(Declaring::TopicDeletion(topic.clone(), reach))).await?;
     broker.until_queues_are_complete().await;
     let retry_topics = retries_to_delete(broker, &topic);
-    let (deletion, kept) = undeletions::keep(broker, &topic, &retry_topics).unzip();
+    let id =
+        broker.catalog.settings().declaration.topic(&topic).and_then(|it| deletion::id(it, &broker.config.broker_name));
+    let (deletion, kept) = undeletions::keep(broker, &topic, &retry_topics, id).unzip();
     let topics = retry_topics.into_iter().chain([topic]).collect();
     delete(broker, kept.unwrap_or_default(), topics, broker.store.max_offset()).await.map(|()| deletion)
 }
 
 /// The changes that begin the deletion of a topic. [`finish_deletions`] does the rest.
-pub(super) fn removal(broker: &Broker, topic: &str) -> Vec<Change> {
+pub(super) fn removal(broker: &Broker, topic: &str, id: Option<u64>) -> Vec<Change> {
     let retry_topics = retries_to_delete(broker, topic);
-    let kept = undeletions::keep(broker, topic, &retry_topics).map(|(_, kept)| kept).unwrap_or_default();
+    let kept = undeletions::keep(broker, topic, &retry_topics, id).map(|(_, kept)| kept).unwrap_or_default();
     kept.into_iter().chain(retry_topics.into_iter().chain([topic.to_owned()]).map(Change::RemoveTopic)).collect()
 }
 
@@ -155,16 +160,30 @@ pub(crate) fn is_orphan(broker: &Broker, waiting: &Record<'_>) -> Result<bool, I
     Ok(is_marked || waiting.physical_offset < broker.store.deleted_below(topic))
 }
 
+/// Whether an operator can still bring back the topic for which an orphan has waited.
+pub(crate) fn can_return(broker: &Broker, orphan: &Record<'_>) -> bool {
+    let topic = properties::get(orphan.properties, properties::REAL_TOPIC).unwrap_or_default();
+    let (settings, now_ms, original) = (broker.catalog.settings(), wall_ms(), original_position(orphan));
+    let mut deletions = settings.topics.deleted().all().filter(|deleted| deleted.config.topic_name == topic);
+    deletions.any(|deleted| deleted.from <= original && now_ms < deleted.kept_until)
+}
+
+/// Where the log had an orphan when its topic was deleted.
+pub(crate) fn original_position(orphan: &Record<'_>) -> Offset {
+    let marked = properties::get(orphan.properties, properties::TOPIC_DELETED);
+    marked.and_then(|position| position.parse().ok()).unwrap_or(orphan.physical_offset)
+}
+
 /// Marks the copy of an orphan, because its new place is behind the deletion.
 pub(crate) fn marked_copy(
     broker: &Broker,
     waiting: &Record<'_>,
     copy: Message,
 ) -> Result<Message, InternalAppendError> {
-    if !is_orphan(broker, waiting)? || properties::get(&copy.properties, properties::TOPIC_DELETED).is_some() {
+    if !is_orphan(broker, waiting)? {
         return Ok(copy);
     }
-    let original = waiting.physical_offset.to_string();
+    let original = original_position(waiting).to_string();
     Ok(Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, &original), ..copy })
 }
 

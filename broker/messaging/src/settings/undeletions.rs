@@ -7,16 +7,21 @@
 //! Building the queues reads the log, which may take minutes. So no replica waits for another one. Instead each refuses
 //! to read the topic until it has finished ([`Broker::check_undeleted`]), and a successor goes on from the mark.
 
+use super::Declaring;
 use super::deletions::{DeletionError, finish_deletions};
+use super::holds;
 use super::unread::unread;
 use crate::broker::Broker;
 use crate::error::{ChangeError, OperationError};
 use crate::waiting::GroupQueue;
+use crate::waiting::parked::first_parked_position;
 use catalog::deleted_topics::DeletedTopic;
+use catalog::holds::lower;
 use catalog::{Change, NotReplicated, Settings};
 use node::clock::wall_ms;
 use proto::Offset;
 use proto::release::UNDELETE_FORMAT;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 /// What an operator is told about a deletion.
@@ -28,13 +33,19 @@ pub struct Deletion {
     pub kept_until: Option<i64>,
 }
 
-/// The changes that keep a topic and its retry topics, which are about to be deleted. `None` if there is no such topic.
-pub(super) fn keep(broker: &Broker, topic: &str, retry_topics: &[String]) -> Option<(Deletion, Vec<Change>)> {
-    let reserved_ms = i64::try_from(broker.live().file_reserved_time.saturating_mul(3_600_000)).unwrap_or(i64::MAX);
-    let kept_until = wall_ms().saturating_add(reserved_ms);
+/// The changes that keep a topic and its retry topics, which are about to be deleted. `declared` is the id of that
+/// deletion in the cluster. `None` if there is no such topic.
+pub(super) fn keep(
+    broker: &Broker,
+    topic: &str,
+    retry_topics: &[String],
+    declared: Option<u64>,
+) -> Option<(Deletion, Vec<Change>)> {
+    let kept_until = broker.undoable_until();
     let (main, mut unread) = as_it_is(broker, topic, kept_until)?;
-    let mut kept = vec![DeletedTopic { retry_topics: retry_topics.to_vec(), ..main }];
+    let mut kept = vec![DeletedTopic { retry_topics: retry_topics.to_vec(), declared, ..main }];
     for (retry_topic, retries) in retry_topics.iter().filter_map(|it| as_it_is(broker, it, kept_until)) {
+        kept[0].keeps_messages |= retry_topic.keeps_messages;
         kept.push(retry_topic);
         unread += retries;
     }
@@ -51,7 +62,14 @@ fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTop
     let settings = catalog.settings();
     let config = settings.topics.config(topic)?.clone();
     let unread = unread(broker, topic);
-    let positions = unread.iter().filter_map(|it| queues.get(topic, it.queue_id).local_position_from(it.offsets.start));
+    let mut kept = holds::reserved(broker, &config);
+    lower(&mut kept, &unread.iter().map(|it| (it.queue_id, it.offsets.start)).collect());
+    lower(&mut kept, &settings.topics.holds().of(topic, wall_ms()));
+    if queues.has_packs(topic) {
+        // The packs come back, and must have no hole behind them.
+        kept.extend(queues.ids(topic).into_iter().map(|id| (id, 0)));
+    }
+    let positions = kept.iter().filter_map(|(id, offset)| queues.get(topic, *id).local_position_from(*offset));
     let end = |queue_id| Some((queue_id, queues.get(topic, queue_id).bounds()?.1));
     let modes = settings.modes.message_request_mode_map.get(topic);
     let deleted = DeletedTopic {
@@ -63,36 +81,42 @@ fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTop
         from: store.deleted_below(topic),
         first_unread: positions.fold(store.dispatched_offset(), Offset::min),
         kept_until,
+        keeps_messages: !kept.is_empty() || catalog.timers(|timers| timers.waiting.contains_key(topic)),
+        declared: None,
     };
     Some((deleted, unread.iter().map(|it| it.offsets.end - it.offsets.start).sum()))
 }
 
-/// From where on the log has unread messages of topics whose deletion can be undone.
+/// From where on the log has messages that come back if the deletion of their topic is undone.
 pub fn kept_for_undeletion(broker: &Broker, now_ms: i64) -> Offset {
     let settings = broker.catalog.settings();
     let kept = settings.topics.deleted().all().filter(|it| now_ms < it.kept_until && !it.ends.is_empty());
-    kept.map(|it| it.first_unread).min().unwrap_or(Offset::MAX)
+    kept.map(|it| it.first_unread).fold(first_parked_position(broker), Offset::min)
 }
 
 /// Undoes the last deletion of a topic. If that is undone already, it changes nothing unless the caller wants the
 /// `earlier` one undone, too. Returns false if this set knows no such deletion.
 pub async fn undelete_topic(broker: &Arc<Broker>, topic: &str, earlier: bool) -> Result<bool, DeletionError> {
     finish_deletions(broker).await?;
-    let (is_undone, last) = {
-        let settings = broker.catalog.settings();
-        let deleted = settings.topics.deleted();
-        (deleted.undeleted.contains_key(topic), deleted.of(topic).next().cloned())
-    };
-    if let Some(last) = last.as_ref().filter(|_| earlier || !is_undone) {
-        let names = last.retry_topics.iter().cloned().chain([topic.to_owned()]);
-        let log_end = broker.store.max_offset();
-        broker.change(names.map(|name| Change::BeginUndeletion(name, log_end)).collect()).await?;
+    let wanted = || Declaring::TopicUndeletion { topic: topic.to_owned(), earlier };
+    let Ok(()) = broker.declare(|_| Ok::<_, Infallible>(wanted())).await?;
+    // The entries that have come with that change may have begun a deletion.
+    finish_deletions(broker).await?;
+    let last = broker.catalog.settings().topics.deleted().to_undo(topic, earlier).cloned();
+    if let Some(last) = last {
+        broker.change(begin(broker, &last)).await?;
     }
     finish_undeletions(broker).await?;
-    Ok(is_undone || last.is_some())
+    Ok(broker.catalog.settings().topics.deleted().undeleted.contains_key(topic))
 }
 
-/// Does this replica's part of every undeletion. A master also forgets the deleted topics that have expired.
+/// The changes that have each replica undo a deletion. [`finish_undeletions`] does the rest.
+pub(super) fn begin(broker: &Broker, deleted: &DeletedTopic) -> Vec<Change> {
+    let (names, log_end) = (deleted.retry_topics.iter().chain([&deleted.config.topic_name]), broker.store.max_offset());
+    names.map(|name| Change::BeginUndeletion(name.clone(), log_end)).collect()
+}
+
+/// Does this replica's part of every undeletion. A master also forgets the deleted topics and holds that have expired.
 pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionError> {
     let unfinished = || {
         let settings = broker.catalog.settings();
@@ -121,11 +145,15 @@ pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionErro
             broker.change(vec![Change::EndUndeletion(topic)]).await?;
         }
         broker.wake_consumers();
+        broker.waiting.has_parked.notify_one();
     }
     let (now, log_min) = (wall_ms(), broker.store.min_offset());
     let has_expired = broker.catalog.settings().topics.deleted().kept.iter().any(|it| it.has_expired(now, log_min));
     if has_expired && broker.is_master() {
         broker.change(vec![Change::ExpireDeletedTopics(log_min)]).await?;
+    }
+    if broker.catalog.settings().topics.holds().has_expired(now) && broker.is_master() {
+        broker.change(vec![Change::ExpireHolds]).await?;
     }
     Ok(())
 }

@@ -11,6 +11,8 @@ use tokio::sync::{Notify, RwLock};
 #[derive(Default)]
 pub struct Waiting {
     pub(super) timer_arrived: Notify,
+    /// Notified when a message is parked, or a topic is back.
+    pub(crate) has_parked: Notify,
     pub(super) has_rocketmq: AtomicBool,
     pub(super) has_rocketmqs_progress: AtomicBool,
     /// For the copies of popped messages whose invisible time is over.

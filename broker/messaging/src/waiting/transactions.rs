@@ -274,7 +274,7 @@ fn entries(queue: Queue<'_>, from: i64) -> Result<(Vec<QueueEntry>, bool), Store
 }
 
 /// The half message at this place of its queue and of the log. `None` if it has left the log, or its topic was deleted
-/// after it began. The transaction ends then.
+/// for good after it began. The transaction ends then.
 fn read_open(
     scan: &Scan<'_>,
     (half_offset, position): (i64, Offset),
@@ -288,7 +288,9 @@ fn read_open(
         });
         return Ok(None);
     };
-    if Record::decode(&record).is_ok_and(|half| matches!(deletions::is_orphan(broker, &half), Ok(true))) {
+    let is_gone =
+        |half| matches!(deletions::is_orphan(broker, &half), Ok(true)) && !deletions::can_return(broker, &half);
+    if Record::decode(&record).is_ok_and(is_gone) {
         end_copy(scan, half_offset);
         return Ok(None);
     }

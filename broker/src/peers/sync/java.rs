@@ -139,8 +139,8 @@ pub(super) async fn poll_java(
     // A replica that has lost a table needs all of them.
     let is_lost = broker.catalog.is_lost();
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
-    let topics =
-        TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted: Arc::new(deleted) };
+    let (deleted, holds) = (Arc::new(deleted), Arc::default());
+    let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted, holds };
     let settings = SyncBody {
         topics: (!same_topics || is_lost).then_some(topics),
         groups: (!same_groups || is_lost).then_some(groups),

@@ -5,7 +5,7 @@ use super::transactions::{consumed, end, prepare};
 use super::*;
 use proto::message::sys_flag::TRANSACTION_COMMIT;
 
-fn waiting(queue_id: i32, body: &str, wait: &str) -> Frame {
+pub(super) fn waiting(queue_id: i32, body: &str, wait: &str) -> Frame {
     send("T", queue_id, body, &format!("UNIQ_KEY\u{1}{body}\u{2}{}\u{2}", wait.replace('=', "\u{1}")))
 }
 

@@ -14,7 +14,7 @@ fn packing(config: &mut Config) {
     (config.pack_enable, config.clean_resource_interval) = (Some(true), 20);
 }
 
-async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
+pub(super) async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
     let wait = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -303,5 +303,57 @@ async fn a_trace_finds_a_message_in_a_pack_and_claims_no_more_than_it_knows() {
     let header = proto::header::TraceRequest { topic, key, position: None, without_packs: Some(true) };
     let answer = broker.succeed(Frame::request(request::BATON_TRACE).with_header(&header)).await;
     assert_eq!(proto::json::from_slice::<proto::body::Traces>(&answer.body).expect("traces").messages, []);
+    broker.stop().await;
+}
+
+/// Gives a command with the default `fileReservedTime`, and then lets all files expire.
+async fn slip(broker: &Fixture, command: Frame) {
+    let reserve = |hours| Frame::request(request::UPDATE_BROKER_CONFIG).with_body(format!("fileReservedTime={hours}"));
+    for request in [reserve(72), command, reserve(0)] {
+        broker.succeed(request).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_command_frees_stays_in_packs_and_leaves_the_log_for_packs() {
+    let change = |attributes| {
+        Frame::request(request::UPDATE_AND_CREATE_TOPIC).with_header(&super::settings::topic("Orders", 4, attributes))
+    };
+    let of_group = |code| Frame::request(code).with_ext("group", "CG").with_ext("topic", "Orders");
+    let slips: [(&[_], _); 5] = [
+        (&[("reserve.time", "8760")], change("-reserve.time")),
+        (&[], change("+expireUnread=true")),
+        (
+            &[],
+            Frame::request(request::DELETE_SUBSCRIPTIONGROUP).with_ext("groupName", "CG").with_ext("cleanOffset", true),
+        ),
+        (&[], of_group(request::INVOKE_BROKER_TO_RESET_OFFSET).with_ext("timestamp", -1).with_ext("isForce", true)),
+        (&[], of_group(request::BATON_DELETE_OFFSETS)),
+    ];
+    for (attributes, command) in slips {
+        let (broker, code) = (with_packs(attributes).await, command.code);
+        send_orders(&broker, COUNT..COUNT + 2).await;
+        slip(&broker, command).await;
+        expire_log(&broker).await;
+        assert_eq!(messaging::packs::listing::unneeded(&broker.broker(), wall_ms()), [], "request {code}");
+        assert_eq!(broker.broker().queues.get("Orders", 0).bounds(), Some((0, COUNT as i64 + 2)), "request {code}");
+        let in_four_days = wall_ms() + 96 * catalog::attributes::HOUR_MS;
+        assert_ne!(messaging::packs::listing::unneeded(&broker.broker(), in_four_days), [], "request {code}");
+        broker.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_topic_keeps_the_reserved_messages_that_its_group_has_read() {
+    let broker = with_packs(&[("reserve.time", "8760")]).await;
+    broker.succeed(Frame::request(request::UPDATE_BROKER_CONFIG).with_body("fileReservedTime=72")).await;
+    send_orders(&broker, COUNT..2 * COUNT).await;
+    broker.commit("Orders", 0, 2 * COUNT as i64).await;
+    slip(&broker, Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "Orders")).await;
+    broker.keeps_first_file().await;
+    broker.succeed(Frame::request(request::BATON_UNDELETE_TOPIC).with_ext("topic", "Orders")).await;
+    // The group goes on where it was, and then reads everything again.
+    broker.pull("Orders", 2 * COUNT as i64, "*", Duration::ZERO).await;
+    assert_eq!(read_all(&broker, "*", DEADLINE / 2).await, Vec::from_iter(0..2 * COUNT));
     broker.stop().await;
 }

@@ -1,5 +1,6 @@
 //! Deleted topics that an operator brings back.
 
+use super::deleted_topics::waiting;
 use super::settings::{parsed, topic};
 use super::transactions::{consumed, end, prepare};
 use super::*;
@@ -122,5 +123,29 @@ async fn the_log_keeps_the_unread_messages_of_a_deleted_topic_for_the_time_that_
     assert!(broker.keeps_first_file().await);
     assert_eq!(undelete(&broker, false).await, (3, 0));
     assert!(!broker.begins_at_0_after_cleaning().await, "no group reads the topic");
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_becomes_due_while_its_topic_is_deleted_comes_when_that_is_undone() {
+    let broker = Fixture::start_with(|it| it.message_delay_level = "2s".into()).await;
+    let open = prepare(&broker, "commit", "").await;
+    broker.succeed(send("U", 0, "of another topic", "DELAY\u{1}1\u{2}")).await;
+    broker.succeed(waiting(1, "delay", "DELAY=1")).await;
+    broker.succeed(waiting(1, "timer", "TIMER_DELAY_MS=2000")).await;
+    delete(&broker).await;
+    broker.succeed(Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "U")).await;
+    assert_eq!(end(&broker, &open, TRANSACTION_COMMIT).await.code, response::SUCCESS);
+    let parked = async || broker.broker().queues.get(proto::topic::PARKED_TOPIC, 0).end() == 4;
+    super::packs::eventually("all are parked", parked).await;
+
+    let broker = restarted(broker).await;
+    undelete(&broker, false).await;
+    let mut found = consumed(&broker, "T", 1, 3).await;
+    found.sort();
+    assert_eq!(found, ["commit", "delay", "timer"]);
+    broker.succeed(Frame::request(request::BATON_UNDELETE_TOPIC).with_ext("topic", "U")).await;
+    assert_eq!(consumed(&broker, "U", 0, 1).await, ["of another topic"]);
+    assert_eq!(broker.broker().queues.get("T", 1).end(), 3, "each has come once");
     broker.stop().await;
 }

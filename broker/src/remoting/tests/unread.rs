@@ -114,7 +114,9 @@ async fn a_group_whose_messages_have_expired_keeps_nothing_and_is_reported_when_
         let broker = with_backlog(expiring).await;
         change_topic(&broker, "Orders", &[("expireUnread", "true")]).await;
         assert!(!broker.keeps_first_file().await);
-        change_topic(&broker, "Orders", &[]).await;
+        // An operator's change would move the group on, and let it count again.
+        let unnoticed = catalog::Change::SetAttributes("Orders".into(), Default::default());
+        broker.broker().catalog.change(vec![unnoticed]).await.expect("changed");
         assert_eq!(broker.send("Orders", 0, "later").await.code, response::SUCCESS);
         broker.keeps_first_file().await;
         assert_eq!(broker.broker().queues.get("Orders", 0).bounds(), Some((2, 2)));

@@ -4,7 +4,7 @@ use super::settle::Master;
 use crate::broker::Broker;
 use crate::error::ChangeError;
 use catalog::declaration::propose::{self, Reach};
-use catalog::declaration::{Entry, Key, Kind};
+use catalog::declaration::{Entry, Key, Kind, deletion};
 use catalog::{Change, Settings};
 use node::clock::wall_ms;
 use proto::body::SetState;
@@ -17,6 +17,11 @@ pub enum Declaring {
     Changes(Vec<Change>, Option<Reach>),
     /// The caller then deletes this set's part.
     TopicDeletion(String, Reach),
+    /// The caller then brings this set's part back.
+    TopicUndeletion {
+        topic: String,
+        earlier: bool,
+    },
     State(String, SetState),
 }
 
@@ -43,7 +48,7 @@ impl Broker {
             let decided = decide(&self.catalog.settings());
             return match decided {
                 Ok(Declaring::Changes(changes, _)) => self.change(changes).await.map(|_| Ok(())),
-                Ok(Declaring::TopicDeletion(..)) => Ok(Ok(())),
+                Ok(Declaring::TopicDeletion(..) | Declaring::TopicUndeletion { .. }) => Ok(Ok(())),
                 Ok(Declaring::State(..)) => Err(ChangeError::NoDeclaration),
                 Err(refusal) => Ok(Err(refusal)),
             };
@@ -105,7 +110,13 @@ fn entries(master: &Master<'_>, settings: &Settings, wanted: &Declaring) -> Vec<
     };
     match wanted {
         Declaring::Changes(changes, reach) => changes.iter().flat_map(|change| of_change(change, *reach)).collect(),
-        Declaring::TopicDeletion(name, reach) => Vec::from_iter(propose::delete_topic(declaration, set, name, *reach)),
+        Declaring::TopicDeletion(name, reach) => {
+            let until = broker.declares_deletions().then(|| broker.undoable_until());
+            Vec::from_iter(deletion::delete(settings, set, name, *reach, until))
+        }
+        Declaring::TopicUndeletion { topic, earlier } => {
+            Vec::from_iter(deletion::undelete(settings, topic, *earlier, wall_ms()))
+        }
         Declaring::State(set, state) => propose::set_state(declaration, set, *state),
     }
 }

@@ -7,8 +7,9 @@ use crate::consume::new_groups::begin_as_elsewhere;
 use crate::error::ChangeError;
 use crate::mastership::Mastership;
 use crate::settings::deletions::removal;
+use crate::settings::undeletions;
 use catalog::declaration::record::Recorder;
-use catalog::declaration::{Entry, Key, Kind, OwnUsers, follow, propose};
+use catalog::declaration::{Entry, Key, Kind, OwnUsers, deletion, follow, propose};
 use catalog::{Change, Settings};
 use node::clock::{monotonic_ms, wall_ms};
 use proto::Millis;
@@ -85,7 +86,7 @@ impl Master<'_> {
             let keys: Vec<Key> = page.entries.iter().map(|entry| entry.key.clone()).collect();
             let follow::Arrival { mut changes, deleted_topics } =
                 follow::arrival(&settings, self.set(), is_first, page.entries);
-            changes.splice(..0, deleted_topics.iter().flat_map(|topic| removal(self.broker, topic)));
+            changes.splice(..0, deleted_topics.iter().flat_map(|(topic, id)| removal(self.broker, topic, *id)));
             self.apply(changes).await?;
             if self.settings().declaration.state(self.set()) != settings.declaration.state(self.set()) {
                 // A nameserver takes the queues' new permissions only with a new version.
@@ -225,6 +226,10 @@ impl Master<'_> {
         let (settings, mut changes) = (self.settings(), Vec::new());
         changes
             .extend(self.of_kind(keys, Kind::Topic).filter_map(|key| follow::topic(&settings, self.set(), &key.name)));
+        // The end of the deletion unsettles the topic again.
+        let deleted = self.of_kind(keys, Kind::Topic).filter(|key| !settings.topics.is_being_deleted(&key.name));
+        let undone = deleted.filter_map(|key| deletion::to_undo(&settings, self.set(), &key.name));
+        changes.extend(undone.flat_map(|topic| undeletions::begin(self.broker, topic)));
         changes.extend(self.of_kind(keys, Kind::Group).flat_map(|key| follow::group(&settings, &key.name)));
         changes.extend(self.of_kind(keys, Kind::User).filter_map(|_| follow::users(&settings, &self.own_users())));
         self.apply(changes).await

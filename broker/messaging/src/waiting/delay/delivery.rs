@@ -3,7 +3,9 @@
 use super::delivered;
 use crate::append::{InternalAppend, InternalAppendError};
 use crate::broker::Broker;
+use crate::settings::deletions::{can_return, is_orphan};
 use crate::waiting::escape::append_or_send;
+use crate::waiting::parked::parked;
 use catalog::Catalog;
 use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
@@ -34,21 +36,27 @@ pub(crate) fn with_waiting<T>(
 }
 
 /// Appends a message that has waited to its real topic. A slave that acts for its master passes it on, and returns
-/// `None`. A message that can never be delivered, or whose topic was deleted, is skipped, which returns `None` too.
+/// `None`. A message whose topic was deleted is parked while that can be undone. After that it is skipped, as is one
+/// that can never be delivered, which returns `None` too.
 pub(crate) fn deliver(broker: &Broker, waiting: &Record<'_>) -> Result<Option<InternalAppend>, InternalAppendError> {
     let skip = |why: String| {
         let Record { topic, queue_id, queue_offset: offset, physical_offset: at, .. } = waiting;
         tracing::error!(topic, queue_id, offset, at, why, "a delayed message cannot be delivered; it is skipped");
         Ok(None)
     };
-    if crate::settings::deletions::is_orphan(broker, waiting)? {
+    let is_orphan = is_orphan(broker, waiting)?;
+    if is_orphan && !(broker.is_master() && can_return(broker, waiting)) {
         return Ok(None);
     }
     let message = match delivered(waiting) {
         Ok(message) => message,
         Err(error) => return skip(error.to_string()),
     };
-    match append_or_send(broker, in_present_queue(&broker.catalog, message), None) {
+    let put = match is_orphan {
+        true => broker.put(parked(message, waiting)).map(Some),
+        false => append_or_send(broker, in_present_queue(&broker.catalog, message), None),
+    };
+    match put {
         Ok(put) => Ok(put),
         Err(InternalAppendError::Illegal(why)) => skip(why),
         Err(not_now) => Err(not_now),

@@ -52,8 +52,8 @@ pub(crate) fn delivered(record: &Record<'_>) -> Result<Message, Undeliverable> {
     let queue_id = queue.parse().ok().filter(|it| *it >= 0);
     let queue_id = queue_id.ok_or_else(|| Undeliverable::BadQueue(queue.to_owned()))?;
     let mut message = Message { topic: topic.into(), queue_id, ..record.to_message() };
-    let delays = [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS];
-    if let Cow::Owned(without) = properties::retain(record.properties, |name| !delays.contains(&name)) {
+    let over = [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS, properties::TOPIC_DELETED];
+    if let Cow::Owned(without) = properties::retain(record.properties, |name| !over.contains(&name)) {
         message.properties = without;
     }
     Ok(message)
