@@ -8,7 +8,6 @@ mod manual;
 mod scripts;
 mod source;
 mod units;
-mod words;
 
 use std::path::{Path, PathBuf};
 
