@@ -1,0 +1,409 @@
+//! Carries steps out, and compares what comes of them with the model.
+
+use crate::clients::{Answered, QUEUES, Sent, Verdict, id_of};
+use crate::model::{Attributes, Id, Life, Message, Model, SecondSet};
+use crate::site::{FILLER, Site};
+use crate::step::{self, End, GROUPS, Group, Kind, Set, Step, TOPICS, Topic};
+use baton_tests::ask_within;
+use baton_tests::record::Record;
+use proto::header::EndTransactionRequest;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Messages of one step, of which a limited topic refuses some.
+const PLAIN_MESSAGES: usize = 4;
+const DEAD_LETTERS: &str = "%DLQ%billing";
+const WATCHER: &str = "support";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    /// A group does not get a message that it is owed.
+    Delivery,
+    /// A topic lacks a message that has to stay.
+    Retention,
+    /// A group gets the messages of a queue in another order than they were sent in.
+    Order,
+    /// A group gets a message that was refused or rolled back, or a transaction ends both ways.
+    Withdrawn,
+    /// A command has reported success, and has not had its effect.
+    Effect,
+    /// `baton apply` makes a change that loses messages, and nobody has agreed.
+    Consent,
+    /// A command or a request that the manual allows is refused.
+    Refusal,
+    /// The servers do not come back after a fault.
+    Recovery,
+}
+
+pub struct Failure {
+    pub rule: Rule,
+    what: String,
+    /// How many steps were played.
+    pub steps: usize,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {}", self.rule, self.what.trim())
+    }
+}
+
+type Checked<T = ()> = Result<T, (Rule, String)>;
+
+fn refused(why: String) -> (Rule, String) {
+    (Rule::Refusal, why)
+}
+
+struct Transaction {
+    id: Id,
+    set: Set,
+    request: EndTransactionRequest,
+    ended: Option<End>,
+}
+
+struct Run {
+    site: Site,
+    model: Model,
+    timeout: Duration,
+    last_id: Id,
+    transactions: Vec<Transaction>,
+    /// The newest plain message that the pulling group has got from each queue since it was last moved.
+    newest_pulled: BTreeMap<(Topic, Set, i32), Id>,
+}
+
+/// Leaves out the steps that the model does not allow, so that any part of a seed can be played. `timeout` is the wait
+/// for something that has to happen.
+pub fn play(steps: &[Step], timeout: Duration) -> Result<(), Failure> {
+    // The model says which messages a group may miss.
+    baton_tests::process::expect_skips();
+    let mut played = 0;
+    let all = AssertUnwindSafe(|| {
+        let (site, model) = (Site::start(steps.first() == Some(&Step::Archive)), Model::new());
+        let mut run =
+            Run { site, model, timeout, last_id: 0, transactions: Vec::new(), newest_pulled: BTreeMap::new() };
+        run.apply(&[]).map_err(refused)?;
+        run.check_settings()?;
+        for step in steps {
+            played += 1;
+            run.step(*step)?;
+        }
+        run.finish()
+    });
+    let message = |panic: Box<dyn std::any::Any + Send>| panic.downcast::<String>().map_or(String::new(), |it| *it);
+    let checked = catch_unwind(all).unwrap_or_else(|panic| Err((Rule::Recovery, message(panic))));
+    checked.map_err(|(rule, what)| Failure { rule, what, steps: played })
+}
+
+impl Run {
+    /// Takes back all that can be taken back, and checks everything.
+    fn finish(&mut self) -> Checked {
+        let undoing = TOPICS.map(Step::Undelete).into_iter().chain(GROUPS.map(Step::DeclareGroup));
+        [Step::StartSet].into_iter().chain(undoing).try_for_each(|step| self.step(step))?;
+        self.end_open_transactions()?;
+        for topic in Vec::from_iter(self.model.topics.keys().copied()) {
+            let staying = self.model.visible(topic).filter(|(_, message)| !message.is_only_retry);
+            self.check_holds(topic.name(), staying.map(|(id, _)| *id).collect())?;
+        }
+        self.check_holds(DEAD_LETTERS, self.model.dead_letters.clone())?;
+        self.step(Step::Consume)
+    }
+
+    fn step(&mut self, step: Step) -> Checked {
+        if !self.model.allows(step) {
+            return Ok(());
+        }
+        let carried_out = self.carry_out(step).and_then(|()| self.check_settings());
+        carried_out.map_err(|(rule, what)| (rule, format!("at `{}`: {what}", step::to_text(&[step]))))
+    }
+
+    fn carry_out(&mut self, step: Step) -> Checked {
+        if step == Step::RetireSet {
+            self.end_open_transactions()?;
+            self.consume()?;
+        }
+        let before = BTreeMap::from_iter(self.model.topics.iter().map(|(topic, life)| (*topic, life.attributes)));
+        self.model.apply(step);
+        match step {
+            Step::Archive => Ok(()),
+            Step::Declare(topic, retention) => self.declare(before.get(&topic).copied(), Attributes::of(retention)),
+            Step::Send(topic, kind, set) => self.send(topic, kind, set),
+            Step::End(end) => self.transactions.len().checked_sub(1).map_or(Ok(()), |newest| self.end(newest, end)),
+            Step::Consume => self.consume(),
+            Step::Read(group, topic) => self.read(group, topic, Verdict::Consumed),
+            Step::Fail(group, topic) => self.read(group, topic, Verdict::Retry),
+            Step::DeadLetter(topic) => self.read(Group::Billing, topic, Verdict::DeadLetter),
+            Step::WatchDeadLetters => self.watch_dead_letters().map_err(refused),
+            Step::ForgetDeadLetters if self.model.dead_letters.is_empty() => Ok(()),
+            Step::ForgetDeadLetters => self.mqadmin(&format!("deleteConsumerOffset -g {WATCHER} -t {DEAD_LETTERS}")),
+            Step::DeclareGroup(_) => self.apply(&[]).map_err(refused),
+            Step::Prune(_) | Step::PruneGroup(_) => self.apply(&["--prune"]).map_err(refused),
+            Step::Update(topic, retention) => self.update(topic, Attributes::of(retention)),
+            Step::Delete(topic) => self.mqadmin(&format!("deleteTopic -c CLUSTER -t {}", topic.name())),
+            Step::DeleteGroup(group) => self.mqadmin(&format!("deleteSubGroup -c CLUSTER -g {}", group.name())),
+            Step::Undelete(topic) => self.move_groups(&format!("undeleteTopic -c CLUSTER -t {}", topic.name())),
+            Step::Skip(group, topic) => {
+                self.move_groups(&format!("skipAccumulatedMessage -g {} -t {}", group.name(), topic.name()))
+            }
+            Step::Rewind(group, topic) => {
+                self.move_groups(&format!("resetOffsetByTime -g {} -t {} -s 1", group.name(), topic.name()))
+            }
+            Step::RestoreTopic(topic) => self.restore(topic),
+            Step::RetireSet => {
+                let within = self.timeout.as_secs();
+                self.mqadmin(&format!("retireSet -b {} -r 1s -w {within}s -u -e", Set::B.name()))?;
+                self.site.stop_second();
+                self.check_holds(DEAD_LETTERS, self.model.dead_letters.clone())
+            }
+            Step::Expire => self.eventually(Rule::Refusal, |run| run.site.expire(&run.model.sets())),
+            Step::AddSet | Step::StartSet | Step::StopSet | Step::KillMaster | Step::Damage(_) => {
+                self.strike(step);
+                Ok(())
+            }
+        }
+    }
+
+    fn strike(&mut self, step: Step) {
+        match step {
+            Step::StopSet => self.site.stop_second(),
+            Step::KillMaster => self.site.kill_master(),
+            Step::Damage(damage) => self.site.damage(damage),
+            _ => self.site.start_second(),
+        }
+    }
+
+    /// Repeats an attempt while it fails, and then blames `rule`.
+    fn eventually<T>(&mut self, rule: Rule, mut attempt: impl FnMut(&mut Run) -> Answered<T>) -> Checked<T> {
+        let mut last = String::new();
+        ask_within(self.timeout, || attempt(self).map_err(|why| last = why).ok()).ok_or((rule, last))
+    }
+
+    fn mqadmin(&self, line: &str) -> Checked {
+        self.site.mqadmin(line).map(drop).map_err(refused)
+    }
+
+    fn move_groups(&mut self, line: &str) -> Checked {
+        self.newest_pulled.clear();
+        self.mqadmin(line)
+    }
+
+    // ---- settings
+
+    /// Applies the file that has all topics and groups of the model.
+    fn apply(&self, options: &[&str]) -> Answered<()> {
+        let topic = |(topic, life): (&Topic, &Life)| {
+            let kind = (*topic == Topic::Orders).then_some("FIFO");
+            json!({ "name": topic.name(), "type": kind, "queues": QUEUES, "attributes": attributes(life.attributes) })
+        };
+        let topics = self.model.topics.iter().map(topic).chain([json!({ "name": FILLER, "queues": 1 })]);
+        let groups = self.model.groups.iter().map(|group| group.name()).chain([WATCHER]);
+        let groups = groups.map(|name| json!({ "name": name }));
+        let file = json!({ "topics": Vec::from_iter(topics), "groups": Vec::from_iter(groups) });
+        self.site.apply(&file.to_string(), options).map(drop)
+    }
+
+    fn declare(&mut self, present: Option<Attributes>, wanted: Attributes) -> Checked {
+        match (self.apply(&[]), present.is_some_and(|present| present.loses_with(wanted))) {
+            (Ok(()), true) => Err((Rule::Consent, format!("{present:?} became {wanted:?}"))),
+            (Err(_), true) => self.apply(&["--accept-losses"]).map_err(refused),
+            (applied, false) => applied.map_err(refused),
+        }
+    }
+
+    fn update(&mut self, topic: Topic, wanted: Attributes) -> Checked {
+        let present = self.eventually(Rule::Refusal, |run| run.site.client(Set::A)?.topic(topic.name()))?;
+        let (present, wanted) = (own_attributes(present.as_ref()).unwrap_or_default(), attributes(wanted));
+        let removed = present.keys().filter(|key| !wanted.contains_key(*key)).map(|key| format!("-{key}"));
+        let changes = Vec::from_iter(wanted.iter().map(|(key, value)| format!("+{key}={value}")).chain(removed));
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.mqadmin(&format!(
+            "updateTopic -c CLUSTER -t {} -r {QUEUES} -w {QUEUES} -a {}",
+            topic.name(),
+            changes.join(",")
+        ))
+    }
+
+    /// Each set that serves has the topics of the model. Then the groups that have yet to read a topic begin.
+    fn check_settings(&mut self) -> Checked {
+        self.eventually(Rule::Effect, |run| {
+            for set in run.model.sets() {
+                let mut client = run.site.client(set)?;
+                client.has_topic(FILLER)?.then_some(()).ok_or_else(|| format!("{} lacks {FILLER}", set.name()))?;
+                for topic in TOPICS {
+                    let present = own_attributes(client.topic(topic.name())?.as_ref());
+                    let wanted = run.model.topics.get(&topic).map(|life| attributes(life.attributes));
+                    if present != wanted {
+                        return Err(format!("{} on {} is {present:?}, want {wanted:?}", topic.name(), set.name()));
+                    }
+                }
+            }
+            Ok(())
+        })?;
+        if self.model.second_set == SecondSet::Stopped {
+            return Ok(());
+        }
+        for (group, topic) in self.readers() {
+            if self.model.topics.get_mut(&topic).is_some_and(|life| life.readers.insert(group)) {
+                self.read(group, topic, Verdict::Consumed)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn readers(&self) -> Vec<(Group, Topic)> {
+        self.model.groups.iter().flat_map(|group| self.model.topics.keys().map(|topic| (*group, *topic))).collect()
+    }
+
+    fn watch_dead_letters(&mut self) -> Answered<()> {
+        for set in self.model.sets() {
+            let mut client = self.site.client(set)?;
+            if client.has_topic(DEAD_LETTERS)? {
+                client.commit(WATCHER, DEAD_LETTERS, 0, 0)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the set A's part of a topic from the archive.
+    fn restore(&mut self, topic: Topic) -> Checked {
+        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as i64;
+        let master = self.eventually(Rule::Effect, |run| {
+            let master = run.site.master(Set::A)?;
+            let status = run.site.mqadmin(&format!("archiveStatus -b {master} -o json"))?;
+            let status: Value = serde_json::from_str(&status).map_err(|error| format!("{error}: {status}"))?;
+            let has_all = status.get(0).unwrap_or(&status)["newestMs"].as_i64() > Some(now_ms);
+            has_all.then_some(master).ok_or_else(|| format!("the archive is behind: {status}"))
+        })?;
+        self.last_id += 1;
+        let copy = format!("copy-{}", self.last_id);
+        self.mqadmin(&format!("restoreTopic -b {master} -t {} --to {copy}", topic.name()))?;
+        let is_archived = |message: &Message| message.set == Set::A && message.kind == Kind::Plain;
+        let staying = self.model.visible(topic).filter(|(_, message)| is_archived(message) && !message.is_only_retry);
+        self.check_holds(&copy, staying.map(|(id, _)| *id).collect())
+    }
+
+    // ---- applications
+
+    fn send(&mut self, topic: Topic, kind: Kind, set: Set) -> Checked {
+        for _ in 0..if kind == Kind::Plain { PLAIN_MESSAGES } else { 1 } {
+            // An attempt that has failed may be stored or not, so the next one is another message.
+            let sent = self.eventually(Rule::Refusal, |run| {
+                run.last_id += 1;
+                run.site.client(set)?.send(topic.name(), run.last_id, kind)
+            })?;
+            let id = self.last_id;
+            match sent {
+                Sent::OverLimit if self.model.topics[&topic].attributes.is_limited => self.model.withdraw(id),
+                Sent::OverLimit => return Err(refused(format!("{} has no limit", topic.name()))),
+                Sent::Stored(request) => {
+                    self.model.sent(id, topic, kind, set);
+                    let transaction = Transaction { id, set, request, ended: None };
+                    self.transactions.extend((kind == Kind::Transactional).then_some(transaction));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn end_open_transactions(&mut self) -> Checked {
+        let open = Vec::from_iter((0..self.transactions.len()).filter(|at| self.transactions[*at].ended.is_none()));
+        open.into_iter().try_for_each(|at| self.end(at, End::Commit))
+    }
+
+    fn end(&mut self, at: usize, end: End) -> Checked {
+        let Transaction { id, set, ended, .. } = self.transactions[at];
+        let request = |run: &mut Run| run.site.client(set)?.end(&run.transactions[at].request, end);
+        match ended {
+            Some(first) if first != end && request(self).is_ok() => {
+                return Err((Rule::Withdrawn, format!("message {id}: {end:?} succeeds after {first:?}")));
+            }
+            Some(_) => return Ok(()),
+            None => self.eventually(Rule::Refusal, request)?,
+        }
+        self.transactions[at].ended = Some(end);
+        match end {
+            End::Commit => self.model.committed(id),
+            End::Rollback => self.model.withdraw(id),
+        }
+        Ok(())
+    }
+
+    fn consume(&mut self) -> Checked {
+        self.readers().into_iter().try_for_each(|(group, topic)| self.read(group, topic, Verdict::Consumed))
+    }
+
+    /// Reads until the group has had all that it is owed. The first of these messages gets the verdict `first`.
+    fn read(&mut self, group: Group, topic: Topic, mut first: Verdict) -> Checked {
+        let (mut missing, mut broken) = (BTreeSet::from_iter(self.model.owed(group, topic)), None);
+        self.eventually(Rule::Delivery, |run| {
+            for set in run.model.sets() {
+                run.site.client(set)?.consume(group, topic.name(), &mut |record| {
+                    let is_owed = missing.remove(&id_of(record));
+                    let verdict =
+                        if is_owed { std::mem::replace(&mut first, Verdict::Consumed) } else { Verdict::Consumed };
+                    broken = broken.take().or(run.received(group, (topic, set), record, verdict).err());
+                    verdict
+                })?;
+            }
+            let lacks = || format!("{} has not got {missing:?} of {}", group.name(), topic.name());
+            missing.is_empty().then_some(()).ok_or_else(lacks)
+        })?;
+        broken.map_or(Ok(()), Err)
+    }
+
+    fn received(&mut self, group: Group, (topic, set): (Topic, Set), record: &Record, verdict: Verdict) -> Checked {
+        let id = id_of(record);
+        let is_new = self.model.owed(group, topic).contains(&id) && record.topic == topic.name();
+        match verdict {
+            Verdict::Retry => self.model.failed(group, id),
+            Verdict::Consumed | Verdict::DeadLetter => self.model.consumed(group, id),
+        }
+        self.model.dead_letters.extend((verdict == Verdict::DeadLetter).then_some(id));
+        if self.model.withdrawn.contains(&id) {
+            return Err((Rule::Withdrawn, format!("{} has got {id}", group.name())));
+        }
+        if (group, topic) == (Group::Billing, Topic::Orders)
+            && is_new
+            && let Some(newer) = self.newest_pulled.insert((topic, set, record.queue_id), id).filter(|last| *last > id)
+        {
+            return Err((Rule::Order, format!("{} has got {id} after {newer}", group.name())));
+        }
+        Ok(())
+    }
+
+    /// The sets that serve have these messages in a topic.
+    fn check_holds(&mut self, topic: &str, wanted: BTreeSet<Id>) -> Checked {
+        self.eventually(Rule::Retention, |run| {
+            let mut missing = wanted.clone();
+            for set in run.model.sets() {
+                let mut client = run.site.client(set)?;
+                let queues = client.topic(topic)?.and_then(|config| config["readQueueNums"].as_i64()).unwrap_or(0);
+                for queue_id in 0..queues as i32 {
+                    client.stored(topic, queue_id)?.iter().for_each(|id| _ = missing.remove(id));
+                }
+            }
+            missing.is_empty().then_some(()).ok_or_else(|| format!("{topic} lacks {missing:?}"))
+        })
+    }
+}
+
+fn attributes(attributes: Attributes) -> BTreeMap<String, String> {
+    let Attributes { is_reserved, expires_unread, is_limited } = attributes;
+    let all = [
+        (is_reserved, "reserve.time", "8760"),
+        (expires_unread, "expireUnread", "true"),
+        (is_limited, "limit.messages", "2"),
+    ];
+    all.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// The attributes of a topic's settings that steps change.
+fn own_attributes(config: Option<&Value>) -> Option<BTreeMap<String, String>> {
+    let mut all: BTreeMap<String, String> = serde_json::from_value(config?["attributes"].clone()).unwrap_or_default();
+    all.remove("message.type");
+    Some(all)
+}
