@@ -29,6 +29,11 @@ fn number(name: &str) -> Option<u64> {
     setting(name).map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text}: want a number")))
 }
 
+/// The wait for something that has to happen.
+fn timeout() -> Duration {
+    number("SECONDS").map_or(TIMEOUT, Duration::from_secs)
+}
+
 /// Leaves out ever smaller runs of steps, for as long as `fails` holds.
 fn shrink<T: Clone>(mut steps: Vec<T>, mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut length = steps.len();
@@ -50,8 +55,7 @@ fn shrink<T: Clone>(mut steps: Vec<T>, mut fails: impl FnMut(&[T]) -> bool) -> V
 /// What to print about a seed that fails.
 fn report(seed: u64) -> Option<String> {
     let steps = step::draw(seed);
-    let timeout = number("SECONDS").map_or(TIMEOUT, Duration::from_secs);
-    let failure = run::play(&steps, timeout).err()?;
+    let failure = run::play(&steps, timeout()).err()?;
     let mut steps = steps[..failure.steps].to_vec();
     if number("SHRINK") != Some(0) {
         steps = shrink(steps, |steps| run::play(steps, SHRINKING_TIMEOUT).is_err_and(|it| it.rule == failure.rule));
@@ -77,7 +81,7 @@ fn check_seeds(seeds: std::ops::Range<u64>) {
 #[track_caller]
 fn play(text: &str) {
     let steps: Vec<Step> = step::parse(text).unwrap_or_else(|why| panic!("{why}"));
-    run::play(&steps, TIMEOUT).unwrap_or_else(|failure| panic!("{failure}"));
+    run::play(&steps, timeout()).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
@@ -138,6 +142,11 @@ mod slips {
             "PruneGroup Billing; PruneGroup Shipping; {missed}; DeclareGroup Billing; {missed}; Consume; \
              Update Orders ExpireUnread; {missed}; Update Orders Default; {missed}"
         ));
+    }
+
+    #[test]
+    fn dead_letters_stay_for_a_group_that_begins_at_an_expired_offset() {
+        play("Send Orders Plain A; DeadLetter Orders; Expire; WatchDeadLetters; Expire");
     }
 
     #[test]

@@ -221,7 +221,7 @@ impl Run {
             return Ok(());
         }
         self.mqadmin(&format!(
-            "updateTopic -c CLUSTER -t {} -r {QUEUES} -w {QUEUES} -a {}",
+            "updateTopic -c CLUSTER -t {} -r {QUEUES} -w {QUEUES} --attributes={}",
             topic.name(),
             changes.join(",")
         ))

@@ -353,7 +353,12 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
     }
     let mut used = broker.catalog.read(|progress| progress.offsets().topics());
     used.append(&mut broker.clients.lock().subscribed_topics());
-    let is_used = |topic: &str| used.contains(topic) || broker.catalog.settings().topics.get(topic).is_some();
+    // A topic that comes back goes on with its offsets, also if only its packs have messages.
+    let is_used = |topic: &str| {
+        let topics = &broker.catalog.settings().topics;
+        let can_return = || topics.deleted().all().any(|deleted| deleted.config.topic_name == topic);
+        used.contains(topic) || topics.get(topic).is_some() || can_return()
+    };
     // A replica that is still copying cannot tell its master's live light queues from the expired ones.
     let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
     broker.store.forget_topics(&is_used, light_queues)?;

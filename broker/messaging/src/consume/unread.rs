@@ -6,7 +6,7 @@
 //! - the groups of tools, and broadcasting groups, whose offsets only their consumers know;
 //! - a group in a topic that lets unread messages expire;
 //! - a group in a queue whose next message for it has expired already, until it reads there again. So a group that was
-//!   abandoned under a broker without this rule does not fill the disk.
+//!   abandoned under a broker without this rule does not fill the disk. Dead letters stay in any case.
 
 use crate::broker::Broker;
 use crate::settings::existing_group;
@@ -15,7 +15,7 @@ use catalog::{Settings, attributes};
 use node::clock::wall_ms;
 use proto::body::{LaggingGroup, TopicConfig};
 use proto::message::Record;
-use proto::topic::{group_of, is_system_group, retry_topic, split_key};
+use proto::topic::{DLQ_PREFIX, group_of, is_system_group, retry_topic, split_key};
 use proto::{Offset, light_queue};
 use queues::{expires_unread, is_packable};
 use std::collections::BTreeMap;
@@ -186,6 +186,6 @@ fn first_unread(broker: &Broker, topic: &str, queue_id: i32, committed: Option<i
     let (min, end) = broker.queues.get(topic, queue_id).bounds()?;
     let next = committed.unwrap_or(0);
     let gaps = broker.queues.get(topic, queue_id).gaps_before(next, min);
-    let is_left_behind = gaps.iter().any(|it| it.cause == GapCause::Expired);
+    let is_left_behind = !topic.starts_with(DLQ_PREFIX) && gaps.iter().any(|it| it.cause == GapCause::Expired);
     Some(next.max(min)).filter(|next| !is_left_behind && *next < end)
 }

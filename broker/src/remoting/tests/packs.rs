@@ -357,3 +357,17 @@ async fn a_deleted_topic_keeps_the_reserved_messages_that_its_group_has_read() {
     assert_eq!(read_all(&broker, "*", DEADLINE / 2).await, Vec::from_iter(0..2 * COUNT));
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_undeleted_topic_goes_on_behind_its_packs_although_the_log_has_nothing_of_it() {
+    let broker = with_packs(&[]).await;
+    slip(&broker, Frame::request(request::DELETE_TOPIC_IN_BROKER).with_ext("topic", "Orders")).await;
+    // As in the middle of the undeletion, when the store counts the topic again and the settings lack it.
+    broker.broker().store.undelete_topic("Orders", 0).expect("undeleted");
+    broker.begins_at_0_after_cleaning().await;
+    broker.succeed(Frame::request(request::BATON_UNDELETE_TOPIC).with_ext("topic", "Orders")).await;
+    send_orders(&broker, COUNT..COUNT + 1).await;
+    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+    assert_eq!(read_all(&broker, "*", DEADLINE / 2).await, Vec::from_iter(0..=COUNT));
+    broker.stop().await;
+}
