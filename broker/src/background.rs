@@ -295,6 +295,7 @@ mod tests {
             master_epoch: Epoch(1),
             sync_state_set: members.iter().copied().map(BrokerId).collect(),
             sync_state_set_epoch: 1,
+            lossy_epoch: None,
         };
         let mut alone = UnreplicatedTime::default();
         let mut warnings =

@@ -41,6 +41,7 @@ mod recovery;
 mod replica_tls;
 mod restored_store;
 mod retire;
+mod reused_offsets;
 mod role_switch;
 mod scenarios;
 mod sets;

@@ -574,7 +574,7 @@ impl Controllers {
             invoke_time: Some(node::clock::wall_ms()),
             fence: (purpose == ProposalPurpose::Fence).then_some(true),
         };
-        let body = SyncStateSet { sync_state_set: set.clone(), sync_state_set_epoch: set_epoch, minimum: None };
+        let body = SyncStateSet { sync_state_set: set.clone(), sync_state_set_epoch: set_epoch, ..Default::default() };
         let request = Frame::request(request::CONTROLLER_ALTER_SYNC_STATE_SET)
             .with_header(&header)
             .with_body(proto::json::to_vec(&body));

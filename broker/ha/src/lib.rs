@@ -213,6 +213,8 @@ pub struct RoleState {
     /// On a slave with a fixed role, the replicas that are registered with the nameservers.
     pub sync_state_set: BTreeSet<BrokerId>,
     pub sync_state_set_epoch: i32,
+    /// The newest epoch whose master may have lacked acknowledged messages, as far as the controllers know.
+    pub lossy_epoch: Option<Epoch>,
 }
 
 /// Permission to append a write. After the append, pass it to [`Replication::acknowledged`] with the end of the append.

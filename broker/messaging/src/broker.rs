@@ -5,6 +5,7 @@ use crate::config::Config;
 use crate::consume::lite_pull::tables::{FirstPulls, UnwantedMessages};
 use crate::consume::lite_topics::LiteSubscriptions;
 use crate::consume::long_polling::LongPolling;
+use crate::consume::reused_offsets::Forks;
 use crate::consume::skips::recent::RecentSkips;
 use crate::counters::metrics::Metrics;
 use crate::counters::statistics::Statistics;
@@ -79,6 +80,7 @@ pub struct Broker {
     /// Notified when a read meets members that differ, and the group's settings do not say so yet.
     pub(crate) filters_differ: tokio::sync::Notify,
     pub(crate) answered_repeats: Mutex<AnsweredRepeats>,
+    pub(crate) forks: Mutex<Forks>,
     pub(crate) skips: Mutex<RecentSkips>,
     pub(crate) reads: RecentReads,
     /// As of the last look at the disks, the one that keeps most first.
@@ -142,6 +144,7 @@ impl Broker {
             unwanted: Mutex::default(),
             filters_differ: Default::default(),
             answered_repeats: Mutex::default(),
+            forks: Mutex::default(),
             skips: Mutex::default(),
             reads: RecentReads::default(),
             lagging_groups: ArcSwap::default(),

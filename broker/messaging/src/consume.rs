@@ -19,6 +19,7 @@ pub(crate) mod pull_decision;
 mod pull_filter;
 mod read_replica;
 mod receipts;
+pub(crate) mod reused_offsets;
 pub(crate) mod skips;
 pub(crate) mod unread;
 

@@ -1,6 +1,6 @@
 //! Reads a topic's messages of one file of the log as the blocks of a pack. It waits for the disk.
 
-use crate::local::position_from;
+use crate::local::{first_from, position_from};
 use crate::pack_format::{BLOCK_BYTES, Block, BlockEntry, FILTER_BYTES, add_key};
 use catalog::Pack;
 use proto::Offset;
@@ -31,19 +31,6 @@ pub fn outline(store: &Store, topic: &str, position: Offset) -> Result<Pack, Sto
     (pack.oldest_ms, pack.newest_ms) = (times.first().copied().unwrap_or(0), times.last().copied().unwrap_or(0));
     pack.queues.sort_by_key(|it| it.0);
     Ok(pack)
-}
-
-/// The offset of a queue's first message that the log has at `position` or later.
-fn first_from(store: &Store, topic: &str, queue_id: i32, position: Offset) -> Result<i64, StoreError> {
-    let (mut low, mut high) = store.queue_bounds(topic, queue_id).unwrap_or_default();
-    while low < high {
-        let middle = low + (high - low) / 2;
-        match position_from(store, topic, queue_id, middle)?.is_some_and(|it| it < position) {
-            true => low = middle + 1,
-            false => high = middle,
-        }
-    }
-    Ok(low)
 }
 
 pub struct CutBlock {

@@ -73,6 +73,11 @@ impl Queue<'_> {
         self.queues.store.offset_by_time(self.topic, self.id, time)
     }
 
+    /// The offset of the first message that the log has at `position` or later.
+    pub fn local_offset_from(self, position: Offset) -> Result<i64, StoreError> {
+        first_from(&self.queues.store, self.topic, self.id, position)
+    }
+
     /// Where the log has the first message from `offset` on. 0 if the queue cannot be read, so that all is kept.
     pub fn local_position_from(self, offset: i64) -> Option<Offset> {
         let min = self.local_bounds().map_or(offset, |(min, _)| min);
@@ -94,4 +99,16 @@ pub(crate) fn position_from(
             entry => return Ok(entry.map(|entry| entry.offset)),
         }
     }
+}
+
+pub(crate) fn first_from(store: &Store, topic: &str, queue_id: i32, position: Offset) -> Result<i64, StoreError> {
+    let (mut low, mut high) = store.queue_bounds(topic, queue_id).unwrap_or_default();
+    while low < high {
+        let middle = low + (high - low) / 2;
+        match position_from(store, topic, queue_id, middle)?.is_some_and(|found| found < position) {
+            true => low = middle + 1,
+            false => high = middle,
+        }
+    }
+    Ok(low)
 }

@@ -12,10 +12,12 @@ use std::sync::Arc;
 
 /// CONSUMER_SEND_MSG_BACK (36).
 pub(crate) fn send_back(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let ConsumerSendMsgBackRequest { offset, group, delay_level, unit_mode, max_reconsume_times, .. } =
-        header(command)?;
+    let ConsumerSendMsgBackRequest {
+        offset, group, delay_level, unit_mode, max_reconsume_times, origin_msg_id, ..
+    } = header(command)?;
     let max_attempts = max_reconsume_times.filter(|_| command.version >= V3_4_9);
-    let request = produce::FailedMessage { offset, group, delay_level, max_attempts, is_unit: unit_mode == Some(true) };
+    let (id, is_unit) = (origin_msg_id, unit_mode == Some(true));
+    let request = produce::FailedMessage { offset, id, group, delay_level, max_attempts, is_unit };
     let broker = broker.clone();
     later(async move { produce::send_back(&broker, &request).await.map(|()| success()).map_err(refusal) })
 }

@@ -184,6 +184,19 @@ impl RoleChange {
 }
 
 impl EventLog {
+    /// The newest epoch whose master may have lacked acknowledged messages. A first master that brings messages along
+    /// may have a restored backup.
+    pub(super) fn lossy_epoch(&self, began_with_messages: bool) -> Option<Epoch> {
+        self.events.iter().rev().find_map(|event| match &event.what {
+            EventKind::Role(RoleChange { eligibility: Some(eligibility), epoch, .. }) => match eligibility {
+                Eligibility::First => began_with_messages.then_some(*epoch),
+                Eligibility::NewestLog | Eligibility::Unclean => Some(*epoch),
+                Eligibility::InSync | Eligibility::FormerMember => None,
+            },
+            _ => None,
+        })
+    }
+
     /// The newest events, at most `most`, oldest first.
     pub fn newest(&self, most: usize) -> impl Iterator<Item = &Arc<Event>> {
         self.events.range(self.events.len().saturating_sub(most)..)

@@ -34,12 +34,18 @@ pub struct SetSummary {
     pub sync_state_set: BTreeSet<BrokerId>,
     pub sync_state_set_epoch: i32,
     pub derived_minimum: Option<usize>,
+    pub lossy_epoch: Option<Epoch>,
 }
 
 impl SetSummary {
     pub fn members(&self) -> SyncStateSet {
         let (sync_state_set, sync_state_set_epoch) = (self.sync_state_set.clone(), self.sync_state_set_epoch);
-        SyncStateSet { sync_state_set, sync_state_set_epoch, minimum: self.derived_minimum }
+        SyncStateSet {
+            sync_state_set,
+            sync_state_set_epoch,
+            minimum: self.derived_minimum,
+            lossy_epoch: self.lossy_epoch,
+        }
     }
 }
 
@@ -57,6 +63,7 @@ impl From<&BrokerSet> for SetSummary {
             sync_state_set: set.sync_state_set.clone(),
             sync_state_set_epoch: set.sync_state_set_epoch,
             derived_minimum: set.derived_minimum(),
+            lossy_epoch: set.events.lossy_epoch(set.began_with_messages),
         }
     }
 }

@@ -112,7 +112,7 @@ fn elected(answer: Frame, summary: &SetSummary, broker_member_group: Option<Brok
         master_ha_address: summary.master_ha_address.clone(),
         master_boot_id: summary.master_boot_id.clone(),
     };
-    let SyncStateSet { sync_state_set, minimum, .. } = summary.members();
-    let body = ElectMasterResponseBody { broker_member_group, sync_state_set, minimum };
+    let SyncStateSet { sync_state_set, minimum, lossy_epoch, .. } = summary.members();
+    let body = ElectMasterResponseBody { broker_member_group, sync_state_set, minimum, lossy_epoch };
     answer.with_header(&header).with_body(json(&body))
 }

@@ -16,6 +16,9 @@ pub struct SyncStateSet {
     /// Baton: how many members this version needs to take writes, if the controllers decide that.
     #[serde(rename = "batonMinInSync", skip_serializing_if = "Option::is_none")]
     pub minimum: Option<usize>,
+    /// Baton: the newest epoch whose master may have lacked acknowledged messages.
+    #[serde(rename = "batonLossyEpoch", skip_serializing_if = "Option::is_none")]
+    pub lossy_epoch: Option<Epoch>,
 }
 
 /// The addresses of a broker set (`BrokerMemberGroup`). The keys of `broker_addrs` are ids. They are written in quotes,
@@ -39,6 +42,9 @@ pub struct ElectMasterResponseBody {
     /// See [`SyncStateSet::minimum`].
     #[serde(rename = "batonMinInSync", skip_serializing_if = "Option::is_none")]
     pub minimum: Option<usize>,
+    /// See [`SyncStateSet::lossy_epoch`].
+    #[serde(rename = "batonLossyEpoch", skip_serializing_if = "Option::is_none")]
+    pub lossy_epoch: Option<Epoch>,
 }
 
 /// Body of the answer to CONTROLLER_GET_SYNC_STATE_DATA (1006), by broker set.

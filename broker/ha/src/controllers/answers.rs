@@ -49,9 +49,9 @@ pub(super) fn elected(answer: &Frame) -> Result<Option<BrokerSetView>, RequestEr
         ok(answer)?;
     }
     let header: ElectMasterResponse = answer.header()?;
-    let ElectMasterResponseBody { sync_state_set, minimum, .. } = body(answer)?;
+    let ElectMasterResponseBody { sync_state_set, minimum, lossy_epoch, .. } = body(answer)?;
     let sync_state_set_epoch = header.sync_state_set_epoch.unwrap_or(0);
-    let view = view!(header, SyncStateSet { sync_state_set, sync_state_set_epoch, minimum });
+    let view = view!(header, SyncStateSet { sync_state_set, sync_state_set_epoch, minimum, lossy_epoch });
     if view.master.is_none() {
         return Err(RequestError::Answer("an election without a master".to_owned()));
     }

@@ -588,6 +588,7 @@ impl RoleMachine {
             master_epoch: self.promise.epoch,
             sync_state_set: self.set.members.clone(),
             sync_state_set_epoch: self.set.set_epoch,
+            lossy_epoch: self.set.lossy_epoch,
         }));
     }
 

@@ -20,17 +20,20 @@ pub struct CommittedSet {
     pub set_epoch: i32,
     /// How many members the set needs to take writes, if the controllers decide that.
     pub minimum: Option<usize>,
+    /// See [`crate::RoleState::lossy_epoch`].
+    pub lossy_epoch: Option<proto::Epoch>,
 }
 
 impl CommittedSet {
     pub fn new(members: impl IntoIterator<Item = BrokerId>, set_epoch: i32) -> CommittedSet {
-        CommittedSet { members: members.into_iter().collect(), set_epoch, minimum: None }
+        CommittedSet { members: members.into_iter().collect(), set_epoch, minimum: None, lossy_epoch: None }
     }
 }
 
 impl From<SyncStateSet> for CommittedSet {
     fn from(body: SyncStateSet) -> CommittedSet {
-        CommittedSet { members: body.sync_state_set, set_epoch: body.sync_state_set_epoch, minimum: body.minimum }
+        let SyncStateSet { sync_state_set: members, sync_state_set_epoch: set_epoch, minimum, lossy_epoch } = body;
+        CommittedSet { members, set_epoch, minimum, lossy_epoch }
     }
 }
 

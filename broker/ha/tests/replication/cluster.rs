@@ -330,7 +330,7 @@ impl Drop for FakeController {
 
 impl State {
     fn body(&self) -> SyncStateSet {
-        SyncStateSet { sync_state_set: self.set.clone(), sync_state_set_epoch: self.version, minimum: None }
+        SyncStateSet { sync_state_set: self.set.clone(), sync_state_set_epoch: self.version, ..Default::default() }
     }
 
     fn elect(&mut self, master: BrokerId, set: BTreeSet<BrokerId>) {
@@ -389,8 +389,11 @@ impl State {
             master_ha_address: info.master_ha_address,
             master_boot_id: info.master_boot_id,
         };
-        let body =
-            ElectMasterResponseBody { broker_member_group: None, sync_state_set: self.set.clone(), minimum: None };
+        let body = ElectMasterResponseBody {
+            broker_member_group: None,
+            sync_state_set: self.set.clone(),
+            ..Default::default()
+        };
         Frame::response(code).with_header(&header).with_body(proto::json::to_vec(&body))
     }
 

@@ -108,7 +108,7 @@ async fn a_notification_for_another_process_is_dropped() {
         broker_name: None,
         boot_id: Some("earlier".into()),
     };
-    let set = SyncStateSet { sync_state_set: [id.next()].into(), sync_state_set_epoch: 99, minimum: None };
+    let set = SyncStateSet { sync_state_set: [id.next()].into(), sync_state_set_epoch: 99, ..Default::default() };
     a.replication.on_role_notification(header, set);
     controller.elect(id, [id]);
     controller.notify(&[&a]);

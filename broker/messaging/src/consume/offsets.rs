@@ -112,6 +112,9 @@ pub fn update_offset(broker: &Broker, request: Commit<'_>, by: CommittedBy) -> O
     }
     // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read ahead.
     let is_ignored = by != CommittedBy::Pull && broker.catalog.is_reset(group, topic, queue_id);
+    // The slave that has had the pull has lowered its commit.
+    let offset = if by == CommittedBy::Pull { offset } else { broker.commit_before_fork(request) };
+    let request = Commit { offset, ..request };
     if !is_ignored && !commit(broker, group, topic, queue_id, lite_pull::behind_unwanted(broker, request)) {
         return Err(OperationError::Failed("the broker has no room for more consumer offsets".into()));
     }

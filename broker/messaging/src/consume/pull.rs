@@ -111,7 +111,7 @@ pub struct Pulled {
 
 pub enum PullCause {
     Read(GetStatus),
-    /// An operator has moved the group.
+    /// An operator has moved the group, or it has read messages that an election has lost.
     Reset,
     /// See [`NO_MEMORY`]. The client asks for the messages again.
     NoMemory,
@@ -223,6 +223,8 @@ impl Pull {
         if !broker.has_queue(topic, *queue_id) {
             return;
         }
+        let commit_offset =
+            broker.commit_before_fork(Commit { group, topic, queue_id: *queue_id, offset: commit_offset });
         if broker.is_master() || broker.is_slave_without_master() {
             super::offsets::commit(broker, group, topic, *queue_id, commit_offset);
             return;
@@ -402,12 +404,13 @@ impl Pull {
         (!broadcasting).then(|| broker.long_polling.replace(reader))
     }
 
-    /// Tells a consumer where an operator has moved its group. `None` if it may read at `offset`.
+    /// Tells a consumer where an operator has moved its group, or where lost messages begin. `None` if it may read at `offset`.
     fn moved(&self, broker: &Broker, offset: i64) -> Option<Pulled> {
         let PullRequest { group, topic, queue_id, .. } = &self.request;
         let read_from = broker.catalog.edit(|progress| progress.read_from(group, topic, *queue_id, offset));
+        let fork = broker.fork_before_pull(Commit { group, topic, queue_id: *queue_id, offset }, self.caller.id());
         let next_offset = match read_from {
-            ReadFrom::Asked => return None,
+            ReadFrom::Asked => fork?,
             ReadFrom::Reset => {
                 // If this is a slave, the master learns that the reset has taken effect.
                 self.commit(broker, offset);

@@ -27,6 +27,8 @@ const UNIT_SUBSCRIPTION: i32 = 1 << 1;
 #[derive(Default)]
 pub struct FailedMessage {
     pub offset: Offset,
+    /// The id by which the consumer knows it.
+    pub id: Option<String>,
     pub group: String,
     /// If negative, the message becomes a dead letter. With 0 the level follows from the number of attempts.
     pub delay_level: i32,
@@ -65,7 +67,11 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
         Some(record) => Ok(Some(MessageBytes::InMemory(record.clone()))),
         None => Ok(broker.store.message_at(request.offset)?.map(MessageBytes::InLog)),
     };
-    let attempts = attempts(broker.copying(request.offset, stored)?, request.offset)?;
+    let record = broker.copying(request.offset, stored)?;
+    if record.as_deref().is_some_and(|record| has_taken_its_place(broker, record, request)) {
+        return Err(missing(request.offset));
+    }
+    let attempts = attempts(record, request.offset)?;
     let delay = delay_level(attempts, &group, request);
     let topic = if delay.is_some() { retry } else { derived(dlq_topic(&group.group_name), 1, 0) };
     if delay.is_none() {
@@ -120,6 +126,17 @@ async fn packed(broker: &Broker, request: &FailedMessage) -> Result<Option<Bytes
     }
     let topics: Vec<String> = broker.catalog.topics_of(&request.group).into_iter().collect();
     broker.queues.packed_message_at(request.offset, &topics).await
+}
+
+/// Whether an election has lost the failed message, and the log has another one in its place.
+fn has_taken_its_place(broker: &Broker, record: &[u8], request: &FailedMessage) -> bool {
+    let Some(id) = request.id.as_deref().filter(|id| !id.is_empty()) else { return false };
+    let key = Record::decode(record).ok().and_then(|record| properties::get(record.properties, properties::UNIQ_KEY));
+    // An offset id names only the place.
+    let is_offset_id = proto::message::parse_offset_message_id(id).is_some_and(|(_, at)| at == request.offset);
+    broker.fork_position().is_some_and(|fork| fork <= request.offset)
+        && !is_offset_id
+        && key.is_some_and(|key| key != id)
 }
 
 /// How often the message at `offset` was delivered again. If this is refused, the consumer sends the message itself.
