@@ -175,7 +175,9 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     }
     // Replication ends later than the listener and the registration, so it has a token of its own.
     let inner = CancellationToken::new();
-    let ha_config = HaConfig { loss: loss(&recovery, &catalog), ..config.ha(port)? };
+    let archived_histories = restore::histories_for_empty_replica(&config, &store);
+    let archived_histories = listener.while_starting("it looks into the archive", archived_histories).await;
+    let ha_config = HaConfig { loss: loss(&recovery, &catalog), archived_histories, ..config.ha(port)? };
     if config.has_controllers() {
         let (epochs, identity) = (absolute(&ha_config.epoch_file), absolute(&ha_config.identity_file));
         tracing::info!(epochs, identity, "files of this replica");

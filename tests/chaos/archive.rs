@@ -157,7 +157,7 @@ fn follow_through_a_failover(spec: &ClusterSpec) {
 
     let offsets = copy.brokers[0].store().join("config/consumerOffset.json");
     wait_until("the standby has the last commit", TIMEOUT, || {
-        std::fs::read_to_string(&offsets).is_ok_and(|text| text.contains("333"))
+        std::fs::read_to_string(&offsets).is_ok_and(|text| text.contains(":333"))
     });
     assert!(standby.terminate(TIMEOUT).success(), "{}", standby.output());
     copy.start_in_order();

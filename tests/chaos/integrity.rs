@@ -70,3 +70,25 @@ fn the_scrubber_repairs_what_nobody_reads() {
     assert_eq!(rest, ["0", "3", "1", "0", "0"], "without checksums, repaired, corrected, open, lost");
     cluster.assert_one_log();
 }
+
+#[test]
+fn slaves_keep_their_logs_under_a_new_master_whose_newest_message_is_damaged() {
+    let cluster = Cluster::start(ClusterSpec::one_controller());
+    cluster.create_topic("orders", 1);
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(100);
+    load.stop();
+    cluster.wait_equal_logs();
+    let master = cluster.wait_master();
+    let originals = queries::read_queue(&cluster.brokers[master].address, "orders", 0).expect("the master serves");
+    let damaged = (master + 1) % 3;
+    change_before_body(&cluster.brokers[damaged], &[originals.len() - 1], BORN_TIMESTAMP);
+    cluster.switch_to(damaged);
+    cluster.wait_whole();
+    let read = wait_for("the whole queue is read", TIMEOUT, || {
+        queries::read_queue(&cluster.brokers[damaged].address, "orders", 0).filter(|it| it.len() >= originals.len())
+    });
+    assert!(read == originals, "a consumer got a changed message");
+    assert!(cluster.brokers.iter().all(|it| !it.output().contains("cut the log")));
+    cluster.assert_one_log();
+}

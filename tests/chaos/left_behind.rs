@@ -152,6 +152,7 @@ fn a_slave_says_that_it_lacks_a_message_that_still_waits() {
     let slave = &mut cluster.brokers[slave];
     assert!(slave.stop().success());
     std::fs::remove_file(slave.commit_log().join("0".repeat(20))).expect("the first file");
+    slave.set_keys(&["syncFromLastFile=true"]);
     slave.start();
     slave.process().wait_for_output("lacks the log files of delayed messages", TIMEOUT);
 }

@@ -254,6 +254,7 @@ fn a_deletion_that_is_finished_late_keeps_the_messages_of_later_masters() {
     let mut topics: serde_json::Value =
         serde_json::from_slice(&std::fs::read(&path).expect("its topics")).expect("JSON");
     topics["topicConfigTable"].as_object_mut().and_then(|it| it.remove("orders")).expect("it has the topic");
+    topics.as_object_mut().and_then(|it| it.remove("batonChecksum")).expect("it has a checksum");
     topics["beingDeleted"] = serde_json::json!({ "orders": marked_in });
     std::fs::write(&path, topics.to_string()).expect("its topics");
     cluster.brokers[0].start();

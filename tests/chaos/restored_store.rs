@@ -1,9 +1,10 @@
 //! A replica starts on a backup of its store, or has lost its store.
 
 use baton_tests::cluster::{BROKER_SET, Node};
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT};
+use baton_tests::{Cluster, ClusterSpec, History, Load, SECOND, TIMEOUT};
 use baton_tests::{holds_within, logs, queries, wait_until};
 use std::process::Command;
+use std::sync::Arc;
 
 /// The master stops last, so it is the only member of the SyncStateSet.
 fn stop_all(cluster: &mut Cluster) -> usize {
@@ -227,8 +228,8 @@ fn a_member_without_its_checkpoint_and_its_newest_log_file_does_not_lead() {
     history.check(cluster.nameserver());
 }
 
-#[test]
-fn a_replica_without_the_oldest_files_is_elected_last() {
+/// Three replicas with several files. The second one is stopped.
+fn with_several_files() -> (Cluster, Arc<History>) {
     let spec = ClusterSpec { controllers: 1, ..ClusterSpec::default() };
     let mut cluster = Cluster::prepare(&spec.broker_key("mappedFileSizeCommitLog=65536"));
     cluster.start_in_order();
@@ -237,9 +238,44 @@ fn a_replica_without_the_oldest_files_is_elected_last() {
     let files = |cluster: &Cluster| logs::files(&cluster.brokers[1].commit_log());
     wait_until("the log has several files", TIMEOUT, || files(&cluster).len() > 2);
     let history = load.stop();
+    cluster.wait_equal_logs();
     assert!(cluster.brokers[1].stop().success());
     cluster.wait_whole();
-    std::fs::remove_file(cluster.brokers[1].commit_log().join("0".repeat(20))).expect("the first file");
+    (cluster, history)
+}
+
+fn delete_first_file(broker: &Node) {
+    std::fs::remove_file(broker.commit_log().join("0".repeat(20))).expect("the first file");
+}
+
+#[test]
+fn a_slave_whose_oldest_file_was_deleted_copies_anew_before_it_joins() {
+    let (mut cluster, history) = with_several_files();
+    delete_first_file(&cluster.brokers[1]);
+    cluster.brokers[1].start();
+    cluster.wait_whole();
+    assert_eq!(logs::files(&cluster.brokers[1].commit_log())[0].0, 0);
+    cluster.switch_to(1);
+    history.check(cluster.nameserver());
+}
+
+#[test]
+fn a_last_member_whose_oldest_file_was_deleted_does_not_lead() {
+    let (mut cluster, history) = with_several_files();
+    assert!(cluster.brokers[2].stop().success());
+    assert!(cluster.brokers[0].stop().success());
+    delete_first_file(&cluster.brokers[0]);
+    cluster.brokers.iter_mut().for_each(Node::start);
+    cluster.wait_whole();
+    assert_eq!(logs::files(&cluster.brokers[0].commit_log())[0].0, 0);
+    history.check(cluster.nameserver());
+}
+
+#[test]
+fn a_replica_without_the_oldest_files_is_elected_last() {
+    let (mut cluster, history) = with_several_files();
+    delete_first_file(&cluster.brokers[1]);
+    cluster.brokers[1].set_keys(&["syncFromLastFile=true"]);
     cluster.brokers[1].start();
     cluster.wait_whole();
     let plan = cluster.mqadmin_says(&["switchover", "-b", BROKER_SET, "-i", "2", "--dry-run"]);
@@ -248,4 +284,26 @@ fn a_replica_without_the_oldest_files_is_elected_last() {
     wait_explained(&cluster, "it lacks the oldest log files");
     cluster.wait_whole();
     history.check(cluster.nameserver());
+}
+
+#[test]
+fn a_replica_whose_offsets_have_changed_on_disk_does_not_let_a_group_skip() {
+    let mut cluster = Cluster::start(ClusterSpec { brokers: 2, ..ClusterSpec::one_controller() });
+    cluster.create_topic("orders", 1);
+    cluster.create_group("billing");
+    let load = Load::start(cluster.nameserver(), "orders", 1);
+    load.wait_progress(100);
+    load.stop();
+    let master = &cluster.brokers[cluster.wait_master()].address;
+    assert_eq!(queries::commit_offset(master, "billing", "orders", 0, 10).expect("an answer").code, queries::OK);
+    let last = stop_all(&mut cluster);
+    let file = cluster.brokers[last].store().join("config/consumerOffset.json");
+    let intact = std::fs::read_to_string(&file).expect("the offsets");
+    assert!(intact.contains(r#""0":10"#), "{intact}");
+    std::fs::write(&file, intact.replace(r#""0":10"#, r#""0":90"#)).expect("the file is ours");
+    cluster.brokers[last].start();
+    cluster.brokers[1 - last].start();
+    cluster.wait_whole();
+    let master = &cluster.brokers[cluster.wait_master()].address;
+    assert_eq!(queries::committed_offset(master, "billing", "orders", 0), Some(10));
 }

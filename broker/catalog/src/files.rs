@@ -8,6 +8,7 @@ pub mod missing_tables;
 mod progress_files;
 pub(crate) mod progress_journal;
 mod settings_journal;
+mod table_checksum;
 pub mod table_sizes;
 pub mod timer_checkpoint;
 pub(crate) mod writer;

@@ -702,6 +702,7 @@ impl Config {
             boot_ids_files: [self.root(), self.store().commit_log.join(store::OWN_FOLDER)].map(|it| it.join("bootIds")),
             sync_flush: self.flush_disk_type == FlushDiskType::SyncFlush,
             loss: ha::Loss::None,
+            archived_histories: Vec::new(),
             acknowledgement: self.acknowledgement(),
             min_in_sync_replicas: self.effective_min_in_sync_replicas(),
             derives_minimum: self.derives_minimum(),

@@ -133,6 +133,12 @@ enum RequestError {
     #[error("this broker has a log and no id, and waits until its set's master answers whether it has the same log")]
     MasterIsSilent,
     #[error(
+        "this broker is empty, the controllers do not know its set, and the archive has that set's messages (history \
+         {0}). It waits for a replica that has them: follow `Restore a lost set` in docs/BACKUP.md. To begin a new, \
+         empty set, start it once without `tieredStorageLevel`"
+    )]
+    SetIsArchived(String),
+    #[error(
         "the master of this broker set is another process with this broker's address, {0}. This broker does not follow \
          it. If both run, give each its own `brokerIP1`, and restart the one that you have changed"
     )]
@@ -286,6 +292,7 @@ impl Controllers {
                     Ok(_) => Err(RequestError::LogsNotCompared),
                     Err(e) => Err(e),
                 },
+                Identity::Unknown if is_new && let Err(e) = self.check_set_exists().await => Err(e),
                 Identity::Unknown => match self.next_id(promised, older_end).await {
                     // The answer comes when replicas with a past have had time to claim their ids.
                     Ok(next) => Ok(file.apply_for(preferred.take().unwrap_or(next), &self.check_code())?),
@@ -325,6 +332,16 @@ impl Controllers {
                     pause = (pause * 2).min(Duration::from_millis(250));
                 }
             }
+        }
+    }
+
+    /// Fails if this empty replica would begin a set anew that the archive has. A restored replica would then have to
+    /// give its log up.
+    async fn check_set_exists(&self) -> Result<(), RequestError> {
+        let Some(newest) = self.config.archived_histories.iter().max() else { return Ok(()) };
+        match self.view(None).await? {
+            Some(view) if view.epoch > Epoch::ZERO => Ok(()),
+            _ => Err(RequestError::SetIsArchived(newest.clone())),
         }
     }
 

@@ -53,7 +53,7 @@ use std::path::PathBuf;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     None,
-    /// Its host has restarted with unflushed messages.
+    /// Its host has restarted with unflushed messages, or its oldest files are missing.
     Possible,
     /// Its tables are lost or old. It may have lost unflushed messages, too.
     Tables,
@@ -92,6 +92,8 @@ pub struct HaConfig {
     pub sync_flush: bool,
     /// What the start has found out about this replica's acknowledged messages (S7).
     pub loss: Loss,
+    /// The archive's histories of this set, if this replica is new and empty. With any, it begins no new set.
+    pub archived_histories: Vec<String>,
     pub acknowledgement: Acknowledgement,
     pub min_in_sync_replicas: usize,
     /// Whether the controllers may ask for more members than that, by the size of the set.

@@ -38,6 +38,8 @@ const FOLLOW_PERIOD: Duration = Duration::from_secs(1);
 const STANDBY_PROGRESS_PERIOD: Duration = Duration::from_secs(60);
 /// How long the queues may stand still before the restore fails.
 const DISPATCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the start of a new replica waits for the archive. A bucket that is down must not keep a set from growing.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -120,6 +122,15 @@ pub async fn restore(config: &Config, options: &Options, say: Say<'_>, stop: &Ca
         );
     }
     Ok(())
+}
+
+/// See [`ha::HaConfig::archived_histories`]. An archive that does not answer counts as empty.
+pub(crate) async fn histories_for_empty_replica(config: &Config, store: &Store) -> Vec<String> {
+    if !config.has_archive() || !config.has_controllers() || store.max_offset() > 0 || config.identity_file().exists() {
+        return Vec::new();
+    }
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, histories(config)).await;
+    found.ok().and_then(Result::ok).unwrap_or_default().iter().map(|it| it.id().to_owned()).collect()
 }
 
 async fn histories(config: &Config) -> anyhow::Result<Vec<History>> {

@@ -64,7 +64,7 @@ pub fn loss(recovery: &Recovery, catalog: &Catalog) -> ha::Loss {
     match recovery {
         Recovery { lost_flushed: true, .. } => ha::Loss::Certain,
         _ if catalog.is_lost() || catalog.is_from_backup() => ha::Loss::Tables,
-        Recovery { lost_unflushed: true, .. } => ha::Loss::Possible,
+        Recovery { lost_unflushed: true, .. } | Recovery { lacks_oldest_files: true, .. } => ha::Loss::Possible,
         _ => ha::Loss::None,
     }
 }

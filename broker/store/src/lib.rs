@@ -108,6 +108,8 @@ pub struct Recovery {
     /// Data that was on disk or confirmed is missing from the log: the disk has lost or changed it, or an operator has
     /// accepted another log.
     pub lost_flushed: bool,
+    /// See [`Store::lacks_oldest_files`].
+    pub lacks_oldest_files: bool,
     /// What recovery cut from the log's end, because it was no intact record. One text for each cut.
     pub cut: Vec<String>,
     /// The log's end after recovery.

@@ -41,7 +41,11 @@ impl Store {
         self.remove_unfinished_tail()?;
         self.finish_truncation()?;
         self.finish_deletions()?;
+        let kept_from = self.checkpoint.saved().kept_from;
         let recovery = self.recover_positions(known)?;
+        let begin = if self.log.min() < 0 { recovery.max_offset } else { self.log.min() };
+        self.positions.kept_from.store(kept_from.map_or(begin, |it| it.min(begin)), Ordering::Release);
+        let recovery = Recovery { lacks_oldest_files: self.lacks_oldest_files(), ..recovery };
         self.cut_topics(recovery.max_offset)?;
         // Nothing on disk says which bytes came from a master, so all of them count as copied.
         self.positions.copied_to.store(recovery.max_offset, Ordering::Release);
@@ -185,7 +189,7 @@ impl Store {
     fn first_to_verify(&self, saved: &Checkpoint, known: &Recovery) -> Offset {
         let min = self.log.min();
         // The checkpoint is lost or knows no queue. Only the whole log tells what belongs into the queues.
-        if (Checkpoint { physic_timestamp: 0, confirm_offset: 0, ..*saved }) == Checkpoint::default() {
+        if (Checkpoint { physic_timestamp: 0, confirm_offset: 0, kept_from: None, ..*saved }) == Checkpoint::default() {
             return min;
         }
         let built = self.queues.all().iter().map(|queue| queue.max_physical()).max().unwrap_or(-1);

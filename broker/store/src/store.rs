@@ -94,6 +94,8 @@ pub(crate) struct Positions {
     pub copied_to: AtomicI64,
     /// Up to where the log had acknowledged bytes that this process has cut. 0 if it has cut none.
     lost_until: AtomicI64,
+    /// This store has deleted no file of the log from here on. A log that begins later lacks files.
+    pub kept_from: AtomicI64,
     /// The highest offset whose flush a caller waits for.
     pub flush_wanted: AtomicI64,
     /// Where [`Store::scrub`] goes on. A record begins there, unless it is below the log's beginning.

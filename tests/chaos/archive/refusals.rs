@@ -80,3 +80,24 @@ fn a_store_with_files_and_an_object_that_is_damaged_or_missing_are_named() {
     std::fs::remove_file(&chunk).expect("the folder is ours");
     assert_named("none has the log from offset 0 on");
 }
+
+#[test]
+fn an_empty_replica_that_comes_before_the_restored_one_begins_no_new_set() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let spec = in_folder(folder.path());
+    let original = start(&spec);
+    let load = Load::start(original.nameserver(), "orders", 1);
+    load.wait_progress(50);
+    let history = load.stop();
+    wait_archived(&original);
+    drop(original);
+
+    let mut site = Cluster::prepare(&spec);
+    site.nameservers.iter_mut().chain(&mut site.controllers).for_each(Node::start);
+    site.brokers[1].launch();
+    site.brokers[1].process().wait_for_output("the archive has that set's messages", TIMEOUT);
+    restore(&site.brokers[0], &[]).unwrap();
+    site.brokers[0].start();
+    site.wait_whole();
+    history.check(site.nameserver());
+}

@@ -1,6 +1,7 @@
 //! Reads and writes RocketMQ's JSON files under `<root>/config`. A write replaces the whole file atomically, and keeps
-//! the previous content beside it as `.bak`.
+//! the previous content beside it as `.bak`. A file with a wrong [checksum](super::table_checksum) counts as damaged.
 
+use super::table_checksum;
 use node::atomic_file::{self, Readers};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -84,7 +85,7 @@ impl JsonFile {
 
     /// Replaces the file. The new content is durable when this returns.
     pub fn save(&self, value: &impl Serialize) -> Result<(), FileError> {
-        let bytes = proto::json::to_vec(value);
+        let bytes = table_checksum::add(&proto::json::to_vec(value));
         atomic_file::replace_with_backup(&self.path, &bytes, self.readers).map_err(|it| self.failed("write", it))
     }
 
@@ -125,6 +126,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> Read<T> {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Read::Forbidden(error),
         Err(error) => Read::Damaged(error.to_string()),
         Ok(bytes) if bytes.is_empty() => Read::Damaged("the file is empty".to_owned()),
+        Ok(bytes) if table_checksum::is_wrong(&bytes) => Read::Damaged(table_checksum::WRONG.to_owned()),
         Ok(bytes) => match proto::json::from_slice(&bytes) {
             Ok(value) => Read::Present(value),
             Err(error) => Read::Damaged(error.to_string()),
@@ -135,12 +137,30 @@ fn read<T: DeserializeOwned>(path: &Path) -> Read<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
 
-    type Table = BTreeMap<String, i64>;
+    #[derive(Debug, PartialEq, Serialize, serde::Deserialize)]
+    struct Table {
+        a: i64,
+    }
 
-    fn table(value: i64) -> Table {
-        BTreeMap::from([("a".to_owned(), value)])
+    fn table(a: i64) -> Table {
+        Table { a }
+    }
+
+    #[test]
+    fn no_changed_bit_gives_another_table() {
+        let folder = tempfile::tempdir().expect("temp dir");
+        let file = JsonFile::new(folder.path(), "t.json");
+        file.save(&table(5)).expect("saved");
+        file.save(&table(10)).expect("saved");
+        let saved = fs::read(&file.path).expect("written");
+        for bit in 0..saved.len() * 8 {
+            let mut changed = saved.clone();
+            changed[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&file.path, changed).expect("damage");
+            let loaded = file.load::<Table>().expect("the backup is intact").expect("written");
+            assert!([(table(10), Source::File), (table(5), Source::Backup)].contains(&loaded), "bit {bit}: {loaded:?}");
+        }
     }
 
     #[test]

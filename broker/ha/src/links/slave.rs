@@ -292,6 +292,9 @@ impl MasterLink {
             let log = self.ask_log().await?;
             let checked = slave.on_master_log(&mut connection, log);
             connection.deliver(checked).await?;
+        } else if self.shared.store.lacks_oldest_files() && !self.shared.config.sync_from_last_file {
+            let log = self.ask_log().await?;
+            slave.on_missing_files(&mut connection, log)?;
         }
         let mut batch = BatchScheduling::default();
         // The answer may take seconds, during which the master may send bytes after all.
@@ -466,6 +469,13 @@ impl SlaveEnvironment for Connection<'_> {
                 oldest,
                 "this replica begins anew: the master has deleted the bytes that follow this log. This log is kept in \
                  truncated/, and the master's is copied"
+            ),
+            Trouble::LacksFiles { begin, oldest, .. } => warn!(
+                master = master.get(),
+                begin,
+                oldest,
+                "this replica begins anew: its oldest log files are missing, and the master has them. This log is kept \
+                 in truncated/, and the master's is copied"
             ),
             Trouble::OutOfRange { end, oldest } => {
                 error!(master = master.get(), end, oldest, "{OUT_OF_RANGE}");

@@ -110,6 +110,14 @@ impl SlaveSession {
         self.step(env, Input::MasterLog(log))
     }
 
+    /// Call this after [`SlaveSession::on_connected`] if files are missing at the beginning of this log.
+    pub fn on_missing_files(&mut self, env: &mut impl SlaveEnvironment, master: MasterLog) -> anyhow::Result<()> {
+        if master.min >= env.store().min_offset() {
+            env.store().give_up_missing_files();
+        }
+        self.on_oldest(env, master.min)
+    }
+
     pub fn on_oldest(&mut self, env: &mut impl SlaveEnvironment, oldest: Offset) -> anyhow::Result<()> {
         self.step(env, Input::Oldest(oldest))
     }
@@ -125,12 +133,15 @@ impl SlaveSession {
     }
 
     /// Processes everything that has arrived. Bodies are appended as they arrive, even if the rest of their packet is
-    /// still to come. Afterwards `buf` contains at most the beginning of a packet.
+    /// still to come. Afterwards `buf` contains at most the beginning of a packet, or of the bytes to compare.
     pub fn on_bytes(&mut self, env: &mut impl SlaveEnvironment, buf: &mut BytesMut) -> anyhow::Result<()> {
         while !buf.is_empty() {
             let body = self.core.body_left().min(buf.len());
-            let compared = body.min(self.core.to_compare());
-            if compared > 0 {
+            let compared = self.core.body_left().min(self.core.to_compare());
+            if compared > buf.len() {
+                // Only the end of a record tells a damaged copy from another message.
+                return Ok(());
+            } else if compared > 0 {
                 let same = env.store().holds(self.core.next_offset(), &buf[..compared])?;
                 buf.advance(compared);
                 self.step(env, if same { Input::Same(compared) } else { Input::Different })?;
@@ -184,7 +195,7 @@ fn perform(env: &mut impl SlaveEnvironment, protocol: HaProtocol, output: Output
         Output::Confirm(_) => {}
         Output::AskController => env.ask_controller(),
         Output::AskOldest => env.ask_oldest(),
-        Output::Alarm(trouble @ Trouble::Diverged { end, .. }) => {
+        Output::Alarm(trouble @ (Trouble::Diverged { end, .. } | Trouble::LacksFiles { end, .. })) => {
             // The controllers may still count on this log (S7).
             env.store().note_loss(end)?;
             env.alarm(trouble);

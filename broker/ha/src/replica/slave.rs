@@ -9,7 +9,8 @@
 //! - It takes no byte of a master whose epoch is older than its promise.
 //! - It cuts its log only to where both histories prove the same bytes. If the last of these bytes differ, it sets the
 //!   whole log aside, unless that is older than the master's first epoch.
-//! - It also sets the whole log aside if the master has deleted the bytes that follow it.
+//! - It also sets the whole log aside if the master has deleted the bytes that follow it, or has files that are
+//!   missing before it.
 //! - It saves the entry of an epoch before it acknowledges the first byte of that epoch.
 //!
 //! A master with a fixed role has no epochs and sends no handshake ([`Peer::Fixed`]). Nothing proves then which of two
@@ -91,7 +92,7 @@ pub enum Input {
     Connected(LogFacts),
     /// In place of the handshake of a master with a fixed role.
     MasterLog(MasterLog),
-    /// The answer to [`Output::AskOldest`].
+    /// The answer to [`Output::AskOldest`]. It comes before the handshake if this log's oldest files are missing.
     Oldest(Offset),
     Packet(MasterPacket),
     /// This many bytes of the announced body have been appended.
@@ -151,6 +152,9 @@ pub enum Trouble {
     /// The log ends at `end`, and the master's oldest byte is at `oldest`. The bytes between them are gone, so the
     /// slave sets its log aside.
     LeftBehind { end: Offset, oldest: Offset },
+    /// Files are missing before `begin`, and the master has them from `oldest` on. The slave sets its log aside. It may
+    /// have acknowledged the master's log up to `end`.
+    LacksFiles { begin: Offset, end: Offset, oldest: Offset },
     /// Like `LeftBehind`, under a master of RocketMQ's or with a fixed role. An operator decides about the log.
     OutOfRange { end: Offset, oldest: Offset },
     /// At this offset the log differs from the master's, although their epoch histories agree. The slave sets its
@@ -189,6 +193,8 @@ pub struct Slave {
     next_offset: Offset,
     /// The master's oldest byte, as far as the master has told it.
     oldest: Offset,
+    /// The master's oldest byte, if the master has files that are missing before this log.
+    missing_from: Option<Offset>,
     /// The master's log reaches at least up to here, by its handshake.
     master_end: Offset,
     /// The confirm offset in the master's last packet. It may cover the bytes of that packet.
@@ -220,6 +226,7 @@ impl Slave {
             master: EpochHistory::default(),
             next_offset: 0,
             oldest: 0,
+            missing_from: None,
             master_end: 0,
             masters_confirm: 0,
             may_ask_at: 0,
@@ -242,8 +249,11 @@ impl Slave {
             (State::Handshake, Input::MasterLog(it)) => self.on_master_log(now, it, out),
             (State::Handshake, Input::Packet(MasterPacket::Handshake(it))) => self.on_handshake(now, it, out),
             (State::Transfer, Input::Packet(MasterPacket::Transfer(it))) => self.on_transfer(now, it, out),
+            (State::Handshake, Input::Oldest(it)) => {
+                self.missing_from = (0..self.facts.min).contains(&it).then_some(it)
+            }
             (State::Transfer, Input::Oldest(it)) => self.on_oldest(it, out),
-            (State::Idle, _) | (_, Input::MasterLog(_) | Input::Oldest(_)) => {}
+            (State::Idle, _) | (_, Input::MasterLog(_)) => {}
             (state, Input::Packet(it)) => self.disconnect(format!("{it:?} in state {state:?}"), out),
             (_, Input::Appended(size)) => self.on_appended(now, size, out),
             (_, Input::Same(size)) => self.on_same(now, size, out),
@@ -311,6 +321,7 @@ impl Slave {
         }
         self.state = State::Handshake;
         self.master = EpochHistory::default();
+        self.missing_from = None;
         self.body_left = 0;
         self.may_acknowledge = 0;
         self.reported = Reported::Nothing;
@@ -365,6 +376,13 @@ impl Slave {
         let Some(master) = self.of_promised_epoch(master, out) else { return };
         assert_eq!(master.last_epoch(), self.config.promised, "S2: only the promised master may cut this log");
         self.master = master;
+        if let Some(oldest) = self.missing_from
+            && !self.facts.is_empty()
+        {
+            let end = self.common_point(handshake.max_offset).map_or(0, |it| it.at);
+            out.push(Output::Alarm(Trouble::LacksFiles { begin: self.facts.min, end, oldest }));
+            return self.set_log_aside("the master has files that are missing here", out);
+        }
         self.master_end = handshake.max_offset;
         self.cut(handshake.max_offset, out);
         self.state = State::Transfer;

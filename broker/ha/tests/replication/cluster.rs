@@ -179,6 +179,7 @@ fn ha_config(controllers: Vec<String>, root: &Path) -> HaConfig {
         promise_file: root.join("promise"),
         sync_flush: false,
         loss: ha::Loss::None,
+        archived_histories: Vec::new(),
         acknowledgement: Acknowledgement::AllInSyncStateSet,
         min_in_sync_replicas: 1,
         derives_minimum: false,

@@ -281,6 +281,7 @@ impl Store {
             checkpoint.master_flushed_offset = self.log.flushed();
             checkpoint.confirm_offset = self.confirm_offset();
             checkpoint.verified = Some(verified);
+            checkpoint.kept_from = Some(self.positions.kept_from.load(Ordering::Acquire));
             checkpoint.checksummed = self.checksummed().below(checkpoint.master_flushed_offset);
         })
     }

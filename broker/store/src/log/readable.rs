@@ -17,6 +17,7 @@ use crate::log::scan::{Step, Verify, record_size};
 use crate::queues::QueueTable;
 use crate::queues::offsets::{QueueOffsets, has_queue_offset};
 use crate::{LogSlice, Store, StoreError};
+use proto::message::checksum::{self, Checksum};
 use proto::message::{MIN_SIZE, Record, store_timestamp};
 use proto::queue_entry::QueueEntry;
 use proto::{Millis, Offset};
@@ -182,17 +183,51 @@ impl Store {
         self.queues.with_messages(record.topic).into_iter().find(has)
     }
 
-    /// Whether the log has these bytes of one file at `offset`. Fails if the disk cannot read its own, or has changed a
-    /// confirmed message there: that says nothing about whose log this is.
+    /// Whether the log has the messages of these bytes of one file at `offset`, even if the other replica's disk has
+    /// changed them. Fails if this disk cannot read its own, or has changed a confirmed message there: that says
+    /// nothing about whose log this is.
     pub fn holds(&self, offset: Offset, bytes: &[u8]) -> Result<bool, StoreError> {
         let own = self.read_log(offset, bytes.len())?;
-        let holds = self.log.holds(offset, bytes) || own.is_some_and(|it| self.lacks_only_properties(&it, bytes));
-        let is_repairable = offset + bytes.len() as Offset <= self.confirm_offset().min(self.log.appended_from());
+        let holds = self.log.holds(offset, bytes)
+            || own.is_some_and(|it| self.lacks_only_properties(&it, bytes) || self.has_originals(&it, bytes));
+        let is_repairable = offset + bytes.len() as Offset <= self.confirm_offset();
         // Without epochs nothing says that another replica has the same message there.
         if !holds && is_repairable && self.config.replicated {
             self.check_for_slave(0, offset, bytes.len())?;
         }
         Ok(holds)
+    }
+
+    /// Whether each record in which the master's bytes differ from this part of the log is a damaged copy of an intact
+    /// one here. A record's checksum identifies it, because that covers its offset and its store time. The damage may
+    /// be in the checksum itself, so one of its bytes may differ.
+    fn has_originals(&self, own: &LogSlice, masters: &[u8]) -> bool {
+        if own.len != masters.len() {
+            return false;
+        }
+        let (file, mut reader) = (&own.file, DiskReader::default());
+        let from = file.start + own.at as Offset;
+        let to = from + own.len as Offset;
+        let differences = |part: Range<Offset>| {
+            let part = (part.start.max(from) - from) as usize..(part.end.clamp(from, to) - from) as usize;
+            own[part.clone()].iter().zip(&masters[part]).filter(|(own, masters)| own != masters).count()
+        };
+        let mut at = self.record_before(file, from, |_| true);
+        while at < to
+            && let Step::Record(record) = reader.step(file, at, file.size(), Verify::Layout)
+        {
+            let end = at + record.size as Offset;
+            let checksum_at = end - checksum::SIZE as Offset;
+            let is_original = || {
+                let is_intact = Checksum::of(file.bytes(file.position(at)..file.position(end))) == Checksum::Right;
+                is_intact && from <= checksum_at && end <= to && differences(checksum_at..end) <= 1
+            };
+            if differences(at..end) > 0 && !is_original() {
+                return false;
+            }
+            at = end;
+        }
+        at >= to || differences(at..to) == 0
     }
 
     /// Whether the master's bytes equal this part of the log, except for zeroes in properties. A lost sector may begin

@@ -52,6 +52,16 @@ impl Store {
         log.map(|_| removed)
     }
 
+    /// Whether files are missing at the log's beginning that this store has not deleted, but an operator for example.
+    pub fn lacks_oldest_files(&self) -> bool {
+        self.positions.kept_from.load(Ordering::Acquire) < self.log.min()
+    }
+
+    /// Takes the log's beginning as it is. Call this if the master does not have the missing files either.
+    pub fn give_up_missing_files(&self) {
+        self.positions.kept_from.fetch_max(self.log.min(), Ordering::AcqRel);
+    }
+
     /// Where the log would begin after [`Store::clean_expired_before`].
     pub fn expired_below(&self, now_ms: i64, keep_from: Offset, age: AgeOf) -> Offset {
         let files = self.log.files().clone();
@@ -120,6 +130,9 @@ impl Store {
         }
         // On a full disk this may fail. It is repeated when the deletion has made room.
         let _noted = self.keep_ends(first.end());
+        // Before the deletion, because the next start would otherwise miss the file. The next checkpoint repeats this.
+        self.positions.kept_from.store(first.end(), Ordering::Release);
+        let _noted = self.checkpoint.save(|it| it.kept_from = Some(first.end()));
         info!(file = %first.path.display(), "deleting expired commit log file");
         // Release the append lock before the deletion, which takes long for a large file.
         let writer = self.writer.lock();

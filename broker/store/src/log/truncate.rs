@@ -416,6 +416,7 @@ impl Store {
         self.topics.change(|limits| limits.raise(&ends))?;
         self.cut_topics(offset)?;
         self.positions.copied_to.store(offset, Ordering::Release);
+        self.positions.kept_from.store(offset, Ordering::Release);
         self.log.publish_max(offset);
         self.log.flushed_watch.send_replace(offset);
         self.positions.confirm.store(offset, Ordering::Release);

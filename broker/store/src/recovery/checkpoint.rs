@@ -11,13 +11,16 @@
 //! offset  68                 76               84                                                       (Baton)
 //!         checksummed_begin  checksummed_end  crc
 //!         i64                i64              u32 over bytes 0..32, 40..64 and 68..84
+//! offset  88         96                                                                                (Baton)
+//!         kept_from  crc
+//!         i64        u32 over bytes 0..32, 40..64 and 68..96
 //! ```
 //! Below `dispatched`, where a record begins, log and consume queues are complete and on disk. `entries` is the
 //! [`weighted_sum`] of the queues' ends. After a crash RocketMQ's broker dispatches from the file with `dispatched`.
 //! The releases of formats 1 to 4 have written `magic` before `dispatched`.
 //!
 //! RocketMQ rewrites only its own positions. So a wrong checksum shows that RocketMQ has run since, and recovery goes
-//! by RocketMQ's timestamps. The second checksum shows the same of a program that knows no whole checksums.
+//! by RocketMQ's timestamps. Each further checksum shows the same of a program that does not know its fields.
 
 use crate::StoreError;
 use crate::disk::{At, Disk, open_or_create};
@@ -37,7 +40,9 @@ const AT_VERIFIED: usize = 40;
 const AT_CRC: usize = 64;
 const AT_CHECKSUMMED: usize = 68;
 const AT_SECOND_CRC: usize = 84;
-const USED: usize = 88;
+const AT_KEPT_FROM: usize = 88;
+const AT_THIRD_CRC: usize = 96;
+const USED: usize = 100;
 const MAGIC: i64 = 0x4241_544f_4e43_4b31;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,6 +56,8 @@ pub(crate) struct Checkpoint {
     pub confirm_offset: Offset,
     pub verified: Option<Verified>,
     pub checksummed: ChecksummedPart,
+    /// The store has deleted no file of the log from here on. `None` if another program has run since.
+    pub kept_from: Option<Offset>,
 }
 
 /// What the next start need not verify.
@@ -134,7 +141,12 @@ impl Checkpoint {
             out[AT_CHECKSUMMED..][..8].copy_from_slice(&self.checksummed.begin.to_be_bytes());
             out[AT_CHECKSUMMED + 8..][..8].copy_from_slice(&self.checksummed.end.to_be_bytes());
             let crc = crc(&out, AT_SECOND_CRC);
-            out[AT_SECOND_CRC..].copy_from_slice(&crc);
+            out[AT_SECOND_CRC..AT_KEPT_FROM].copy_from_slice(&crc);
+        }
+        if let Some(kept_from) = self.kept_from {
+            out[AT_KEPT_FROM..AT_THIRD_CRC].copy_from_slice(&kept_from.to_be_bytes());
+            let crc = crc(&out, AT_THIRD_CRC);
+            out[AT_THIRD_CRC..].copy_from_slice(&crc);
         }
         out
     }
@@ -146,7 +158,7 @@ impl Checkpoint {
             _ => None,
         };
         let checksummed = ChecksummedPart { begin: long(AT_CHECKSUMMED), end: long(AT_CHECKSUMMED + 8) };
-        let is_current = buf[AT_SECOND_CRC..] == crc(buf, AT_SECOND_CRC);
+        let is_current = buf[AT_SECOND_CRC..AT_KEPT_FROM] == crc(buf, AT_SECOND_CRC);
         Checkpoint {
             physic_timestamp: long(0),
             logics_timestamp: long(8),
@@ -155,6 +167,7 @@ impl Checkpoint {
             confirm_offset: long(AT_CONFIRM),
             verified: verified.filter(|_| buf[AT_CRC..AT_CHECKSUMMED] == crc(buf, AT_CHECKSUMMED)),
             checksummed: if is_current { checksummed } else { ChecksummedPart::default() },
+            kept_from: (buf[AT_THIRD_CRC..] == crc(buf, AT_THIRD_CRC)).then(|| long(AT_KEPT_FROM)),
         }
     }
 }
@@ -255,7 +268,7 @@ mod tests {
             master_flushed_offset: 4,
             confirm_offset: 5,
             verified,
-            checksummed: ChecksummedPart::default(),
+            ..Checkpoint::default()
         };
         let hex: String = checkpoint.encode().iter().map(|b| format!("{b:02x}")).collect();
         expect_test::expect![
@@ -288,7 +301,8 @@ mod tests {
     fn a_release_that_writes_no_checksums_leaves_no_part_that_must_have_them() {
         let at =
             |dispatched| Checkpoint { verified: Some(Verified { dispatched, entries: 7 }), ..Checkpoint::default() };
-        let mut buf = Checkpoint { checksummed: ChecksummedPart { begin: 0, end: 6 }, ..at(6) }.encode();
+        let mut buf =
+            Checkpoint { checksummed: ChecksummedPart { begin: 0, end: 6 }, kept_from: Some(0), ..at(6) }.encode();
         buf[..AT_CHECKSUMMED].copy_from_slice(&at(9).encode()[..AT_CHECKSUMMED]);
         assert_eq!(Checkpoint::decode(&buf), at(9));
     }
@@ -296,14 +310,15 @@ mod tests {
     proptest! {
         #[test]
         fn what_is_encoded_is_decoded(
-            long: [i64; 5], begin: i64, end: i64, ours in proptest::option::of(any::<(i64, i64)>())
+            long: [i64; 5], begin: i64, end: i64, kept_from: Option<i64>,
+            ours in proptest::option::of(any::<(i64, i64)>())
         ) {
             let [physic_timestamp, logics_timestamp, index_timestamp, master_flushed_offset, confirm_offset] = long;
             let verified = ours.map(|(dispatched, entries)| Verified { dispatched, entries });
             let checksummed = ChecksummedPart { begin, end };
             let checkpoint = Checkpoint {
                 physic_timestamp, logics_timestamp, index_timestamp, master_flushed_offset, confirm_offset, verified,
-                checksummed,
+                checksummed, kept_from,
             };
             prop_assert_eq!(Checkpoint::decode(&checkpoint.encode()), checkpoint);
         }

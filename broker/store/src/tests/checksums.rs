@@ -301,3 +301,29 @@ fn what_follows_a_cut_need_not_have_checksums() {
     let store = stopped.open();
     assert_eq!(bodies(&store, "T", 0), ["0", "1", "plain"]);
 }
+
+/// A slave that takes its master's log for another one sets its own aside, with the last intact copy of a message.
+#[test]
+fn a_masters_damaged_copy_of_a_message_does_not_make_its_log_another_one() {
+    let stopped = Stopped::new();
+    let store = stopped.open();
+    // The comparison begins inside the first record.
+    let from = 30;
+    for byte in from..stopped.log.len() {
+        let mut masters = stopped.log.clone();
+        masters[byte] ^= 1;
+        assert!(store.holds(from as Offset, &masters[from..]).unwrap(), "byte {byte}");
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let other = writer(dir.path());
+    for body in ["0", "1", "2", "3", "x"] {
+        other.append(&[message("T", 0, body)]).unwrap();
+    }
+    let other = log_bytes(&other);
+    assert_eq!(other.len(), stopped.log.len());
+    let last = stopped.offsets[COUNT - 1] as usize;
+    for part in [from..other.len(), last..other.len(), last..other.len() - 15, other.len() - 15..other.len()] {
+        assert!(!store.holds(part.start as Offset, &other[part.clone()]).unwrap(), "{part:?}");
+    }
+}
