@@ -3,6 +3,7 @@
 use crate::disk::At;
 use crate::log::mapped_file::MappedFile;
 use crate::queues::consume_queue::ConsumeQueue;
+use crate::sync::MutexGuard;
 use crate::{AgeOf, QueueEnd, Store, StoreError};
 use node::log_limiter::LogLimiter;
 use proto::message::store_timestamp;
@@ -75,9 +76,11 @@ impl Store {
         let expire = |queue: &Arc<ConsumeQueue>| {
             self.retry_without_descriptors(|| {
                 // Hold the dispatch lock. If the queue were emptied meanwhile, it would begin behind its end.
-                let _dispatch = self.dispatch.lock();
+                let dispatch = self.dispatch.lock();
                 // A log that was set aside meanwhile may begin lower.
-                queue.remove_expired(self.log.min())
+                let removed = queue.remove_expired(self.log.min());
+                MutexGuard::unlock_fair(dispatch);
+                removed
             })
         };
         // A queue that the disk cannot read must not keep the files of the others.
@@ -99,13 +102,16 @@ impl Store {
         };
         self.topics.change(|limits| empty.iter().for_each(|(topic, ends)| limits.begin_topic_anew(topic, ends)))?;
         for (topic, _) in &empty {
-            // Hold both locks for one topic at a time: a new master waits for them.
-            let _checkpoint = self.checkpoint_lock.lock();
-            let _dispatch = self.dispatch.lock();
+            // Hold both locks for one topic at a time: consumers and a new master wait for them.
+            let checkpoint = self.checkpoint_lock.lock();
+            let dispatch = self.dispatch.lock();
             // A message may have come meanwhile.
             if self.queues.with_messages(topic).is_empty() {
                 self.retry_without_descriptors(|| self.queues.remove_topic(topic))?;
             }
+            // After an ordinary unlock this loop would have the locks again before a waiting thread has woken.
+            MutexGuard::unlock_fair(dispatch);
+            MutexGuard::unlock_fair(checkpoint);
         }
         if empty.is_empty() { Ok(()) } else { self.save_checkpoint() }
     }

@@ -11,6 +11,7 @@ use crate::log::scan::{Step, Verify};
 use crate::queues::consume_queue::{ConsumeQueue, Staged};
 use crate::queues::offsets::has_queue_offset;
 use crate::queues::pace::Pace;
+use crate::sync::MutexGuard;
 use crate::{DelayLevels, Store, StoreError};
 use node::clock::monotonic_ms;
 use node::time_slice::BatchScheduling;
@@ -358,7 +359,8 @@ impl Store {
         let fails = matches!(&round, Err(StoreError::Io { source, .. }) if !lacks_descriptor(source));
         self.health.dispatch_fails.store(fails, Ordering::Release);
         let is_suspicion_over = matches!(round, Ok(Round::Changed)) && !first_time && self.drop_suspicion(position);
-        drop(d);
+        // The next round may follow at once, and a truncation or a new master may be waiting.
+        MutexGuard::unlock_fair(d);
         match round {
             Ok(Round::Progress) => Next::GoOn,
             Ok(Round::Changed) if is_suspicion_over => Next::GoOn,

@@ -452,3 +452,55 @@ fn an_expired_queue_that_was_renumbered_ends_where_the_next_message_goes() {
     append("T");
     assert_eq!(store.queue_bounds("T", 0), Some((1, 2)));
 }
+
+/// While the first light queue is removed, it lets another thread wait for the dispatch lock.
+#[cfg(target_os = "linux")]
+#[derive(Default)]
+struct WaitsForDispatch {
+    store: std::sync::OnceLock<std::sync::Weak<Store>>,
+    /// Returns how many light queues are left when it gets the lock.
+    waiter: std::sync::Mutex<Option<std::thread::JoinHandle<usize>>>,
+}
+
+#[cfg(target_os = "linux")]
+impl DiskObserver for WaitsForDispatch {
+    fn before(&self, access: DiskAccess, path: &Path) -> std::io::Result<()> {
+        let is_light_queue = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"%LMQ%"));
+        if access != DiskAccess::Remove || !is_light_queue {
+            return Ok(());
+        }
+        self.waiter.lock().unwrap().get_or_insert_with(|| {
+            let (store, (tell, told)) = (self.store.get().unwrap().upgrade().unwrap(), std::sync::mpsc::channel());
+            let waiter = std::thread::spawn(move || {
+                tell.send(std::fs::canonicalize("/proc/thread-self/stat").unwrap()).unwrap();
+                let _dispatch = store.dispatch.lock();
+                store.queues.empty_topics(proto::light_queue::PREFIX).len()
+            });
+            let state = told.recv().unwrap();
+            while !std::fs::read_to_string(&state).unwrap().contains(") S ") {
+                std::thread::yield_now();
+            }
+            waiter
+        });
+        Ok(())
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_expiry_of_light_queues_passes_the_dispatch_lock_on_after_each_one() {
+    const QUEUES: usize = 20;
+    let (dir, observer) = (tempfile::tempdir().unwrap(), Arc::new(WaitsForDispatch::default()));
+    let store = master_by_hand(StoreConfig { light_queues: true, ..config(dir.path()) }, observer.clone());
+    observer.store.set(Arc::downgrade(&store)).unwrap();
+    for device in 0..QUEUES {
+        let properties = format!("INNER_MULTI_DISPATCH\u{1}%LMQ%{device}\u{2}");
+        store.append(&[Message { properties, ..message("T", 0, "body") }]).unwrap();
+    }
+    (0..30).for_each(|_| _ = store.append(&[message("T", 0, [b'x'; 300])]).unwrap());
+    store.run_task(BackgroundTask::Dispatch);
+    store.run_task(BackgroundTask::Flush);
+    store.clean_expired(i64::MAX / 2).unwrap();
+    let waiter = observer.waiter.lock().unwrap().take().expect("light queues have expired");
+    assert_eq!(waiter.join().unwrap(), QUEUES - 1);
+}

@@ -1,7 +1,7 @@
 //! The locks and positions of `sync`, for tests. They are the real ones, but inside [`explore`] shuttle's scheduler may
 //! switch to another of its threads before each use. Outside it they do nothing more.
 
-use parking_lot::lock_api::{self, RawMutex, RawRwLock};
+use parking_lot::lock_api::{self, RawMutex, RawMutexFair, RawRwLock};
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -81,6 +81,14 @@ unsafe impl<R: RawMutex> RawMutex for Switching<R> {
 
     fn is_locked(&self) -> bool {
         self.0.is_locked()
+    }
+}
+
+// SAFETY: the wrapped lock does all the locking.
+unsafe impl<R: RawMutexFair> RawMutexFair for Switching<R> {
+    unsafe fn unlock_fair(&self, guard: R::Guard) {
+        // SAFETY: the caller holds the lock.
+        unsafe { self.0.unlock_fair(guard) }
     }
 }
 
