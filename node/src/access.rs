@@ -4,6 +4,7 @@
 //! decides which of its requests need a signature.
 
 mod keys;
+mod retirement;
 mod rotation;
 mod seal;
 mod secret;
@@ -11,6 +12,7 @@ mod settings;
 mod start;
 
 pub use keys::{Keys, OtherKey, Step};
+pub(crate) use retirement::Closing;
 pub use rotation::SecretChange;
 pub use secret::{JavaSignature, Secret};
 pub use settings::{Settings, inner_credentials};
@@ -119,6 +121,7 @@ impl Access {
             dialled: asked.dialled,
             reached: asked.reached,
         };
+        here.close_after(secret.retirement());
         let keys = secret.keys();
         Ok((challenge, Session::accepting(&keys.current, keys.other(), &agreed)))
     }

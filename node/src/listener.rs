@@ -22,6 +22,7 @@ pub(crate) use http_limit::HttpConnections;
 pub use http_limit::HttpLimit;
 pub(crate) use read_limit::ReadSchedule;
 
+use crate::access::Closing;
 use crate::grpc;
 use crate::log_limiter::LogLimiter;
 pub use crate::remoting::Limits;
@@ -31,6 +32,7 @@ use crate::socket::{Rewound, Socket, unmapped};
 use crate::tls::{Grpc, SecretTls, ServerTls};
 use connection_limit::{ConnectionLimit, ConnectionPermit, LimitReached};
 pub use connection_limit::{SharedConnections, file_limit, raise_file_limit};
+use futures_util::FutureExt;
 use http::Versions;
 use preface::{Preface, Protocol, read_preface};
 use proto::network::Network;
@@ -252,6 +254,8 @@ struct Opened {
     socket: Socket,
     preface: Preface,
     local: SocketAddr,
+    /// That of the secret, if the peer has proved it in the TLS handshake.
+    retirement: Option<CancellationToken>,
 }
 
 /// The next connection, and its peer. Those that have waited for the server's start come first.
@@ -354,6 +358,10 @@ impl ConnectionLimits {
     }
 }
 
+fn has_proved_secret(socket: &Socket) -> bool {
+    matches!(socket, Socket::Tls(stream) if SecretTls::is_used(stream.get_ref().1))
+}
+
 /// Reads the value of a key that lists networks. An error names the wrong entry.
 pub fn networks(key: &str, text: &str) -> Result<Vec<Network>, String> {
     let mistake =
@@ -388,13 +396,17 @@ impl Serving {
         }
         // A signature names the address that the peer has reached. That of the listener may be 0.0.0.0.
         let local = stream.local_addr().map_or(self.local, unmapped);
+        let retirement = self.tls.as_ref().and_then(|tls| tls.retirement());
         let first = async {
             drop(share.quota().acquire_soon().await);
             let opening = self.open(stream, share);
             tokio::time::timeout(self.limits.opening.min(self.limits.idle), opening).await
         };
         match self.until_silent(first).await? {
-            Ok(Ok((socket, preface))) => return Some(Opened { socket, preface, local }),
+            Ok(Ok((socket, preface))) => {
+                let retirement = if has_proved_secret(&socket) { retirement } else { None };
+                return Some(Opened { socket, preface, local, retirement });
+            }
             // A load balancer only sees a closed connection, so the log has to say why.
             Ok(Err(why)) if why.get_ref().is_some_and(|it| it.is::<preface::BadProxyHeader>()) => {
                 BAD_PROXY_HEADERS.log(|suppressed| warn!(%peer, %why, suppressed, "connection closed"));
@@ -425,18 +437,24 @@ impl Serving {
             // If the start fails, the connection closes.
             return drop(waiting.send(Waiting { opened, peer }).await);
         }
-        let Opened { socket, preface: opening, local } = opened;
-        let has_secret = matches!(&socket, Socket::Tls(stream) if SecretTls::is_used(stream.get_ref().1));
+        let Opened { socket, preface: opening, local, retirement } = opened;
+        let has_secret = has_proved_secret(&socket);
         let standing = if has_secret { Standing::Trusted } else { self.limits.gate.standing(peer.ip(), local.ip()) };
         let offer = if standing == Standing::Trusted { &self.trusted } else { &self.strangers };
         if let Some(service) = offer.service.clone().filter(|_| opening.is_http2()) {
-            let (closed, graceful_stop) = (self.stop.child_token(), self.graceful_stop.clone());
+            let (closed, graceful_stop) = (self.stop.child_token(), self.graceful_stop.child_token());
+            let stop = CancellationToken::new();
+            if let Some(retirement) = retirement {
+                Closing { graceful_stop: graceful_stop.clone(), stop: stop.clone(), ended: closed.clone() }
+                    .after(retirement);
+            }
             let (address, output) = (opening.peer.unwrap_or(peer), share.output(&self.limits.output));
             let number = grpc::Peer::next_number();
             let peer =
                 grpc::Peer { number, address, source: peer, local, standing, closed, graceful_stop, output, share };
             let io = http::with_write_timeout(socket, opening.input);
-            return Box::pin(grpc::serve(io, service, peer, &self.limits)).await;
+            stop.run_until_cancelled(Box::pin(grpc::serve(io, service, peer, &self.limits))).await;
+            return;
         }
         match (opening.protocol, &offer.http, &self.server) {
             (Protocol::Http, Some(router), _) => {
@@ -445,7 +463,8 @@ impl Serving {
                     let (limit, ends) = (HttpLimit::new(share.clone()), (LocalAddress(local), PeerAddress(peer)));
                     let served =
                         http::serve(socket, opening.input, ends, router.clone(), header, self.versions, limit.clone());
-                    let served = Box::pin(served);
+                    // Raft repeats what a closed stream has lost.
+                    let served = Box::pin(retirement.unwrap_or_default().run_until_cancelled_owned(served).map(drop));
                     if self.until_silent(share.http_connections().until_evicted(&limit, served)).await == Some(None) {
                         let why = "this address has too many HTTP connections";
                         BAD_CONNECTIONS.log(|suppressed| warn!(%peer, why, suppressed, "connection closed"));
@@ -466,8 +485,9 @@ impl Serving {
                     output,
                     share.long_work(),
                     self.stop.child_token(),
-                    self.graceful_stop.clone(),
+                    self.graceful_stop.child_token(),
                 );
+                connection.close_after(retirement);
                 connection.is_proxied.store(client.is_some(), Ordering::Relaxed);
                 let (handler, limits) = (handler.clone(), self.limits.clone());
                 Box::pin(server::serve(socket, opening.input, connection, outbound, handler, limits, share)).await;

@@ -1,9 +1,10 @@
 //! Who gets in, over real sockets: TLS and plain text on one port, certificates, slow and greedy peers.
 
 use bytes::BytesMut;
+use node::access::{Access, JavaSignature, Keys, Secret, Step};
 use node::listener::{Limits, Listener};
-use node::remoting::{CallError, Client, ClientOptions, Connection, Handler, OutputBudget, Reply};
-use node::tls::{ClientAuth, ClientTls, Mode, Settings, Tls};
+use node::remoting::{CallError, Client, ClientOptions, Connection, Handler, OutputBudget, Reply, Signing};
+use node::tls::{ClientAuth, ClientTls, Mode, SecretTls, Settings, Tls};
 use proto::remoting::Frame;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::net::SocketAddr;
@@ -354,4 +355,51 @@ async fn one_address_cannot_take_all_places() {
     let mut answer = String::new();
     tokio::time::timeout(LONG, other.read_to_string(&mut answer)).await.unwrap().unwrap();
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+}
+
+/// Answers challenges, and never a request: such a connection is not closed for being quiet.
+struct Waiting(Access);
+
+impl Handler for Waiting {
+    fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
+        self.0
+            .challenge(connection, &request)
+            .map_or_else(|| Reply::Later(Box::pin(std::future::pending())), Reply::Now)
+    }
+
+    fn closed(&self, _connection: &Arc<Connection>) {}
+}
+
+#[tokio::test]
+async fn a_retired_secret_ends_the_connections_that_have_proved_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("secret");
+    replace(&path, "old");
+    let secret = Secret::from_file(Secret::USUAL_NAME, &path).unwrap();
+    let tls = Tls::new(&Settings::default()).unwrap().with_secret(Some(secret.clone())).unwrap();
+    let listener = Listener::bind("127.0.0.1:0").await.unwrap().with_tls(tls.server);
+    let server = Server { address: listener.local, stop: CancellationToken::new() };
+    let handler = Arc::new(Waiting(Access::new(Some(secret.clone()), Vec::new())));
+    tokio::spawn(listener.serve(handler, None, Limits::default(), server.stop.clone()));
+
+    let copy = Secret::fixed(Secret::USUAL_NAME, Keys::only("old"), JavaSignature::Refused);
+    let clients = [
+        ClientOptions { credentials: Some(copy.credentials()), signing: Signing::Mutual, ..ClientOptions::default() },
+        ClientOptions { tls: Some(SecretTls::new(copy).unwrap().into()), ..ClientOptions::default() },
+        ClientOptions::default(),
+    ];
+    let clients = clients.map(Client::new);
+    let connect = async |client: &Client| client.connection(&server.address.to_string()).await.unwrap();
+    let (signed, encrypted, unproven) = tokio::join!(connect(&clients[0]), connect(&clients[1]), connect(&clients[2]));
+    let waiting = [&signed, &encrypted].map(|connection| connection.start(Frame::request(1), LONG));
+    for step in [Step::Accept, Step::Use, Step::Retire] {
+        secret.change(step, "new").unwrap();
+    }
+    for response in waiting {
+        // The request may also arrive only after the retirement.
+        let response = response.await.map(|it| it.code);
+        assert!(matches!(response, Err(CallError::Closed { .. }) | Ok(proto::code::response::GO_AWAY)), "{response:?}");
+    }
+    tokio::time::timeout(LONG, async { tokio::join!(signed.closed(), encrypted.closed()) }).await.expect("closed");
+    assert!(!unproven.is_closed());
 }

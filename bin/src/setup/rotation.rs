@@ -28,8 +28,7 @@ pub async fn rotate_secret() -> anyhow::Result<()> {
     }
     print_line(&format!(
         "These {} servers have a new secret, and refuse the old one: {}\n\
-         Copy the secret's file to your backups: the old secret no longer opens the archive.\n\
-         Connections that are open stay open, so after a leak also restart the servers one by one.",
+         Copy the secret's file to your backups: the old secret no longer opens the archive.",
         servers.len(),
         Vec::from_iter(servers).join(" ")
     ))

@@ -16,6 +16,7 @@ use proto::raft_transport::raft_transport_client::RaftTransportClient;
 use proto::signature::{self, SignaturePurpose};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -195,6 +196,10 @@ pub(crate) struct VerifyingInterceptor {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct MeantFor(u64);
 
+/// The [`Secret::retirement`] of the secret with which a request was signed.
+#[derive(Clone, Default)]
+pub(super) struct Retirement(pub CancellationToken);
+
 impl VerifyingInterceptor {
     pub(super) fn new(connector: PeerConnector) -> VerifyingInterceptor {
         VerifyingInterceptor { connector, challenges: Arc::default() }
@@ -203,6 +208,7 @@ impl VerifyingInterceptor {
     fn check(&self, request: &mut Request<()>) -> Result<(), String> {
         const CURE: &str = "the shared secret and its name must be the same on all controllers";
         let Some(secret) = &self.connector.wanted else { return Ok(()) };
+        let retirement = secret.retirement();
         let signed = Signed::read(request.metadata()).ok_or_else(|| format!("it is not signed: {CURE}"))?;
         if signed.access_key != secret.access_key
             || !secret.keys().accepted().any(|it| self.connector.is_good(it, &signed))
@@ -215,6 +221,7 @@ impl VerifyingInterceptor {
         let LocalAddress(here) = request.extensions().get().ok_or("it has not come through a listener")?;
         check_destination(&signed.to.dialled, &signed.to.reached, *here, &self.connector.names)?;
         request.extensions_mut().insert(MeantFor(signed.to.receiver));
+        request.extensions_mut().insert(Retirement(retirement.unwrap_or_default()));
         Ok(())
     }
 }

@@ -381,6 +381,7 @@ impl RaftTransport for Inbox {
     async fn send(&self, request: Request<Streaming<Envelope>>) -> Result<Response<Closed>, Status> {
         let is_ours = peer_connector::check_receiver(&request, self.identity.raft_id());
         let limit = request.extensions().get::<HttpLimit>().cloned();
+        let peer_connector::Retirement(retirement) = request.extensions().get().cloned().unwrap_or_default();
         let mut stream = request.into_inner();
         let first = tokio::time::timeout(HELLO_TIMEOUT, stream.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("a stream opens with who opens it"))??;
@@ -394,6 +395,9 @@ impl RaftTransport for Inbox {
         let _open = self.probe_at_end(first.from);
         let (from, mut received, mut bytes, mut snapshot) = (first.from, 0, Vec::new(), None);
         while let Some(envelope) = stream.message().await? {
+            if retirement.is_cancelled() {
+                return Err(Status::unavailable("the shared secret has changed: sign anew"));
+            }
             bytes.extend_from_slice(&envelope.message);
             if bytes.len() > LARGEST_MESSAGE && snapshot.is_none() {
                 snapshot = Some(self.receive_snapshot(from)?);

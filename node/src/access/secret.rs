@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
+use tokio_util::sync::CancellationToken;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -21,8 +22,27 @@ pub struct Secret {
     /// Its name.
     pub access_key: String,
     pub java: JavaSignature,
-    keys: Arc<ArcSwap<Keys>>,
+    keys: Arc<SharedKeys>,
     file: Option<PathBuf>,
+}
+
+struct SharedKeys {
+    keys: ArcSwap<Keys>,
+    /// See [`Secret::retirement`].
+    retirement: Mutex<CancellationToken>,
+}
+
+impl SharedKeys {
+    fn new(keys: Keys) -> Arc<SharedKeys> {
+        Arc::new(SharedKeys { keys: ArcSwap::from_pointee(keys), retirement: Mutex::default() })
+    }
+
+    fn replace(&self, new: Keys) {
+        let old = self.keys.swap(Arc::new(new.clone()));
+        if !old.accepted().all(|key| new.accepted().any(|kept| kept == key)) {
+            std::mem::take(&mut *self.retirement.lock()).cancel();
+        }
+    }
 }
 
 /// Whether RocketMQ's signature is accepted for requests that RocketMQ has. It never is for Baton's own requests.
@@ -33,7 +53,7 @@ pub enum JavaSignature {
 }
 
 /// The files that this process follows.
-static FILES: Mutex<BTreeMap<PathBuf, Arc<ArcSwap<Keys>>>> = Mutex::new(BTreeMap::new());
+static FILES: Mutex<BTreeMap<PathBuf, Arc<SharedKeys>>> = Mutex::new(BTreeMap::new());
 /// Keeps an older reading of a file from replacing a newer one.
 static READING: Mutex<()> = Mutex::new(());
 
@@ -42,7 +62,7 @@ impl Secret {
     pub const USUAL_NAME: &str = "operators";
 
     pub fn fixed(access_key: &str, keys: Keys, java: JavaSignature) -> Secret {
-        Secret { access_key: access_key.to_owned(), java, keys: Arc::new(ArcSwap::from_pointee(keys)), file: None }
+        Secret { access_key: access_key.to_owned(), java, keys: SharedKeys::new(keys), file: None }
     }
 
     /// Reads the file, and follows it from then on.
@@ -50,7 +70,7 @@ impl Secret {
         let mut files = FILES.lock();
         let keys = files.get(path).cloned();
         let is_new = keys.is_none();
-        let keys = keys.map_or_else(|| read(path).map(|it| Arc::new(ArcSwap::from_pointee(it))), Ok)?;
+        let keys = keys.map_or_else(|| read(path).map(SharedKeys::new), Ok)?;
         let (access_key, file) = (access_key.to_owned(), Some(path.to_owned()));
         let secret = Secret { access_key, java: JavaSignature::Refused, keys, file };
         if is_new {
@@ -63,7 +83,13 @@ impl Secret {
     }
 
     pub fn keys(&self) -> Arc<Keys> {
-        self.keys.load_full()
+        self.keys.keys.load_full()
+    }
+
+    /// Cancelled when a key stops being accepted. A connection that has proved the secret has to end then, because its
+    /// peer may have only that key. Take the token before you check the proof. `None` if the secret never changes.
+    pub fn retirement(&self) -> Option<CancellationToken> {
+        self.file.as_ref().map(|_| self.keys.retirement.lock().child_token())
     }
 
     /// Its name, and the key with which to sign now.
@@ -88,7 +114,7 @@ impl Secret {
         let _reading = READING.lock();
         let keys = read(path)?.after(step, new)?;
         write(path, &keys).with_context(|| format!("{}: cannot be replaced", path.display()))?;
-        self.keys.store(Arc::new(keys));
+        self.keys.replace(keys);
         Ok(())
     }
 }
@@ -110,15 +136,15 @@ fn write(path: &Path, keys: &Keys) -> std::io::Result<()> {
     crate::atomic_file::sync_folder(&path)
 }
 
-fn follow(path: &Path, keys: &ArcSwap<Keys>) {
+fn follow(path: &Path, shared: &SharedKeys) {
     let mut is_failing = false;
     loop {
         std::thread::sleep(LOOK_EVERY);
         let _reading = READING.lock();
         let read = read(path);
         match &read {
-            Ok(new) if *new != **keys.load() => {
-                keys.store(Arc::new(new.clone()));
+            Ok(new) if *new != **shared.keys.load() => {
+                shared.replace(new.clone());
                 tracing::info!(path = %path.display(), "the secret's file has changed");
             }
             Err(why) if !is_failing => tracing::warn!(path = %path.display(), %why, "the secret stays as it was"),
@@ -154,9 +180,14 @@ mod tests {
         let path = folder.path().join("secret");
         std::fs::write(&path, "\u{feff}old\r\n").unwrap();
         let [one, other] = [(); 2].map(|()| Secret::from_file("name", &path).unwrap());
+        let retirement = other.retirement().unwrap();
         one.change(Step::Accept, "new").unwrap();
         assert_eq!(other.keys().accepted().collect::<Vec<_>>(), ["old", "new"]);
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "old\naccept new\n");
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        one.change(Step::Use, "new").unwrap();
+        assert!(!retirement.is_cancelled());
+        one.change(Step::Retire, "new").unwrap();
+        assert!(retirement.is_cancelled() && !other.retirement().unwrap().is_cancelled());
     }
 }

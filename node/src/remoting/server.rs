@@ -16,6 +16,7 @@ pub(crate) use task::serve;
 pub(crate) use turn::{AddressShare, Turn};
 
 use super::{CallError, OutputBudget, pending::Pending};
+use crate::access::Closing;
 use crate::listener::Standing;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -24,7 +25,7 @@ use proto::signature::Session;
 use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -116,6 +117,8 @@ pub struct Connection {
     state: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(crate) signs: Mutex<PeerSigning>,
     is_trusted: AtomicBool,
+    /// See [`Connection::close_after`].
+    follows_secret: Once,
     pub(crate) is_proxied: AtomicBool,
     /// The budget for answers that peers have not read. Check it before you build a large answer.
     pub output: Arc<OutputBudget>,
@@ -154,6 +157,7 @@ impl Connection {
             state: OnceLock::new(),
             signs: Mutex::default(),
             is_trusted: AtomicBool::new(false),
+            follows_secret: Once::new(),
             is_proxied: AtomicBool::new(false),
             output,
             long_work,
@@ -198,6 +202,16 @@ impl Connection {
 
     pub(crate) fn trust(&self) {
         self.is_trusted.store(true, Ordering::Relaxed);
+    }
+
+    /// Closes the connection after a [`crate::access::Secret::retirement`]. The first call counts, whose token is the
+    /// first to be cancelled.
+    pub(crate) fn close_after(&self, retirement: Option<CancellationToken>) {
+        let Some(retirement) = retirement else { return };
+        self.follows_secret.call_once(|| {
+            let (graceful_stop, stop, ended) = (self.graceful_stop.clone(), self.stop.clone(), self.ended.clone());
+            Closing { graceful_stop, stop, ended }.after(retirement);
+        });
     }
 
     /// What the handler keeps for this connection. It begins as the default of its type, which must always be the same.

@@ -74,6 +74,11 @@ impl ServerTls {
         self.peers.get_or_init(|| tls);
     }
 
+    /// The [retirement](crate::access::Secret::retirement) of the secret that peers may prove.
+    pub(crate) fn retirement(&self) -> Option<tokio_util::sync::CancellationToken> {
+        self.peers.get()?.secret.retirement()
+    }
+
     pub(crate) fn admits_plain(&self) -> bool {
         self.settings.server_mode != Mode::Enforcing
     }

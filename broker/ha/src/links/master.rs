@@ -22,6 +22,7 @@ use crate::slave_access::KnownReplicas;
 use anyhow::Context;
 use bytes::{Buf, BytesMut};
 use handshakes::{Handshakes, Origin};
+use node::access::Secret;
 use node::clock::monotonic_ms;
 use node::time_slice::preemptible;
 use parking_lot::Mutex;
@@ -181,13 +182,14 @@ struct Admitted {
 
 impl SlaveLink {
     async fn start(self, stream: TcpStream, replication: Handle) {
+        let retirement = self.shared.config.slaves.own.as_ref().and_then(Secret::retirement).unwrap_or_default();
         let admitted = self.until_closed(self.admit_in_time(stream)).await;
         self.set.handshakes.lock().end(self.id);
         match admitted {
             Ok(admitted) => {
                 // The next slave that names no id must find this one's taken.
                 self.register(admitted.slave.slave);
-                self.set.tasks.clone().spawn_on(self.run(admitted), &replication);
+                self.set.tasks.clone().spawn_on(self.run(admitted, retirement), &replication);
             }
             // Most of these are controllers that check whether this address accepts connections (S6).
             Err(why) => debug!(peer = %self.peer, %why, "HA connection ended before the handshake"),
@@ -216,8 +218,9 @@ impl SlaveLink {
         tokio::time::timeout(longest, admitting).await.with_context(|| format!("no handshake within {longest:?}"))?
     }
 
-    async fn run(self, admitted: Admitted) {
-        let Err(why) = self.until_closed(self.serve(admitted)).await;
+    async fn run(self, admitted: Admitted, retirement: CancellationToken) {
+        let serving = retirement.run_until_cancelled(self.serve(admitted));
+        let Err(why) = self.until_closed(async { serving.await.context("the shared secret has changed")? }).await;
         info!(peer = %self.peer, %why, "HA connection of a slave ended");
         self.set.links.lock().remove(&self.id);
         let down = ReplicaEvent::LinkDown { epoch: self.set.epoch, link: self.id };
