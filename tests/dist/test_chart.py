@@ -50,6 +50,8 @@ class Values(Test):
             "controller.replicaCount=2": "replicaCount",
             "proxy.service.type=LoadBalancer": "proxy.service.address",
             "proxy.service.type=NodePort,proxy.service.address=mq.example": "nodePort",
+            "proxy.service.type=LoadBalancer,proxy.service.address=mq.example,users.existingSecret=,"
+            "trustedNetworks={10.244.0.0/16}": "may pass for pods",
             "tls.enabled=true": "enabled",
             "auth.existingSecret=": "users need the shared secret",
             "users.existingSecret=": "trustedNetworks",

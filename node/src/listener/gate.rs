@@ -16,6 +16,9 @@ use proto::remoting::Frame;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+/// Istio's sidecar passes the clients of other hosts on from this address. Its `::6` is no loopback address anyway.
+const SIDECAR: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 6);
+
 /// Whether a name and a password are a user's.
 pub type Login = Arc<dyn Fn(&str, &str) -> bool + Send + Sync>;
 
@@ -42,7 +45,8 @@ impl Gate {
     pub(super) fn standing(&self, peer: IpAddr, local: IpAddr) -> Standing {
         let is_everybody = |network: &Network| network.contains(Ipv4Addr::UNSPECIFIED.into()) && network.is_whole();
         let is_trusted = self.networks.iter().any(|network| network.contains(peer) || is_everybody(network));
-        if is_trusted || peer.is_loopback() || peer == local { Standing::Trusted } else { Standing::Stranger }
+        let is_own_host = peer == local || (peer.is_loopback() && peer != SIDECAR);
+        if is_trusted || is_own_host { Standing::Trusted } else { Standing::Stranger }
     }
 
     /// The pages as strangers get them.
@@ -123,6 +127,8 @@ mod tests {
         for (networks, peer) in [("", "10.0.0.2"), ("10.0.0.0/24", "10.0.1.2"), ("::/0", "10.0.0.2")] {
             assert_eq!(standing(networks, peer), Standing::Stranger, "{peer} with `{networks}`");
         }
+        assert_eq!(standing("10.0.0.0/24", "127.0.0.6"), Standing::Stranger, "whoever a mesh passes on");
+        assert_eq!(standing("127.0.0.6", "127.0.0.6"), Standing::Trusted);
         assert_eq!(standing("0.0.0.0/0", "2001:db8::1"), Standing::Trusted, "everybody, as in RocketMQ");
     }
 

@@ -45,6 +45,10 @@ spec:
 {{- if ne $hasNodePorts (not (empty $service.nodePort)) }}
 {{- fail "proxy.service: set both type=NodePort and nodePort, or neither" }}
 {{- end }}
+{{- /* Many networks give a client from outside the address of a node or a pod. */}}
+{{- if and $isPublished (not (include "baton.secrets" . | fromJson).users) (not (has "0.0.0.0/0" .Values.trustedNetworks)) }}
+{{- fail "proxy.service.type: without users, clients outside may pass for pods and get in: add users to `generate`, or set users.existingSecret. To let everybody in, list 0.0.0.0/0 in trustedNetworks" }}
+{{- end }}
 {{- $nodePorts := dict "8080" $service.nodePort }}
 {{- range $hasNodePorts | ternary .Values.broker.sets list }}
 {{- if and (not .proxyPort) (gt (len $.Values.broker.sets) 1) }}
