@@ -166,7 +166,7 @@ impl<E: LeaderEnvironment> Leader<E> {
         let env = self.env.clone();
         self.env.spawn(async move {
             if error == Some(RaftError::Timeout) {
-                let barrier = RaftCommand::Barrier { broker_set: broker_set.clone(), keeps_version: false };
+                let barrier = RaftCommand::Barrier { broker_set: broker_set.clone() };
                 while let Err(RaftError::Timeout | RaftError::Busy) = env.propose(barrier.clone()).await {
                     env.sleep(DECISION_RETRY_MS).await;
                 }

@@ -61,9 +61,6 @@ pub const LARGEST_GAP: i64 = 1 << 20;
 pub struct Replicas {
     /// Chooses the rules of [`Replicas::apply`], and what processes may write.
     version: FormatVersion,
-    /// What leaders raise the version to without an operator's order (`leader/version`). It chooses no rule.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    wanted_version: Option<FormatVersion>,
     sets: BTreeMap<String, BrokerSet>,
     /// Sets that operators have erased, by name.
     erased: BTreeMap<String, Erased>,
@@ -76,13 +73,7 @@ impl Default for Replicas {
     /// The state of an empty log. The first leader raises its version with an entry.
     fn default() -> Replicas {
         let version = migrate::UNMARKED_VERSION;
-        Replicas {
-            version,
-            wanted_version: None,
-            sets: BTreeMap::new(),
-            erased: BTreeMap::new(),
-            declarations: BTreeMap::new(),
-        }
+        Replicas { version, sets: BTreeMap::new(), erased: BTreeMap::new(), declarations: BTreeMap::new() }
     }
 }
 
@@ -119,12 +110,7 @@ impl Replicas {
 
     fn change(&mut self, index: u64, command: RaftCommand) -> Result<Outcome, Refusal> {
         Ok(match command {
-            RaftCommand::ApplyBrokerId(it) => {
-                if self.is_blank() {
-                    self.wanted_version = it.wanted_version;
-                }
-                self.apply_broker_id(index, it)?
-            }
+            RaftCommand::ApplyBrokerId(it) => self.apply_broker_id(index, it)?,
             RaftCommand::Register(it) => self.register(index, it)?,
             RaftCommand::Elect(it) => self.elect(index, it)?,
             RaftCommand::ReportEpoch(it) => self.report_epoch(index, it),
@@ -137,15 +123,10 @@ impl Replicas {
             RaftCommand::Pause(it) => self.pause(index, it)?,
             RaftCommand::Retire(it) => self.retire(index, it)?,
             RaftCommand::Declare(it) => self.declare(it),
-            RaftCommand::Barrier { keeps_version, .. } => {
-                if keeps_version {
-                    self.wanted_version = None;
-                }
-                Outcome::Unchanged
-            }
+            RaftCommand::Barrier { .. } => Outcome::Unchanged,
             RaftCommand::RaiseVersion { to } if to <= self.version => Outcome::Unchanged,
             RaftCommand::RaiseVersion { to } => {
-                (self.version, self.wanted_version) = (to, None);
+                self.version = to;
                 Outcome::Changed
             }
             RaftCommand::RecordRefusal(it) => {
@@ -204,10 +185,6 @@ impl Replicas {
 
     pub fn version(&self) -> FormatVersion {
         self.version
-    }
-
-    pub(crate) fn wanted_version(&self) -> Option<FormatVersion> {
-        self.wanted_version
     }
 
     pub fn get(&self, broker_set: &str) -> Option<&BrokerSet> {

@@ -122,3 +122,17 @@ fn it_names_a_group_that_keeps_the_log_and_one_that_has_missed_messages() {
     call(queries::pull_request("billing", "orders", 0, 0, std::time::Duration::ZERO));
     finds(nameserver, 4096, &["skipped-messages"]);
 }
+
+#[test]
+fn it_blames_only_the_leader_that_hangs() {
+    // The others name the hung leader for some seconds.
+    let spec = ClusterSpec { brokers: 2, ..ClusterSpec::default() };
+    let mut cluster = Cluster::start(spec.controller_key("electionTimeoutMills=5000"));
+    let leader = cluster.wait_leader();
+    cluster.controllers[leader].pause();
+    let output = cluster.mqadmin_by_nameserver(&["doctor", "-o", "json"]);
+    let findings: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+    let down = findings.iter().filter(|it| it["check"] == "controller-down");
+    let down: Vec<_> = down.flat_map(|it| it["subjects"].as_array().unwrap()).collect();
+    assert_eq!(down, [&Value::from(format!("controller {}", cluster.controllers[leader].address))]);
+}

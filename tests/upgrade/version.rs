@@ -60,32 +60,18 @@ fn wipe_controllers(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_new_cluster_has_the_newest_version_once_all_controllers_are_heard_and_after_they_lose_their_disks() {
+fn a_new_cluster_has_the_newest_version_with_two_of_three_controllers_and_after_they_lose_their_disks() {
     let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     let early = cluster.nameservers.iter_mut().chain(&mut cluster.controllers[..2]).chain(&mut cluster.brokers);
     early.for_each(Node::start);
     cluster.wait_whole();
-    assert_eq!(version(&cluster), LOWEST_VERSION, "the third controller may be of an earlier release");
+    assert_eq!(version(&cluster), NEWEST_FORMAT);
     cluster.controllers[2].start();
-    wait_until("the version rises", TIMEOUT, || version(&cluster) == NEWEST_FORMAT);
     wait_until("the brokers know it", TIMEOUT, || {
         cluster.brokers.iter().all(|broker| broker.output().contains(&format!("format_version={NEWEST_FORMAT}")))
     });
     wipe_controllers(&mut cluster);
     wait_until("the version returns", TIMEOUT, || version(&cluster) == NEWEST_FORMAT);
-}
-
-#[test]
-fn a_new_cluster_gets_the_newest_version_although_its_first_leader_restarts() {
-    let mut cluster = Cluster::prepare(&ClusterSpec { brokers: 1, ..ClusterSpec::default() });
-    let early = cluster.nameservers.iter_mut().chain(&mut cluster.controllers[..2]).chain(&mut cluster.brokers);
-    early.for_each(Node::start);
-    cluster.wait_whole();
-    cluster.controllers[..2].iter_mut().for_each(Node::kill);
-    cluster.controllers[..2].iter_mut().for_each(Node::start);
-    assert_eq!(version(&cluster), LOWEST_VERSION, "the third controller may be of an earlier release");
-    cluster.controllers[2].start();
-    wait_until("the version rises", TIMEOUT, || version(&cluster) == NEWEST_FORMAT);
 }
 
 #[test]
@@ -110,6 +96,8 @@ fn stores_that_come_to_new_controllers_get_the_newest_version() {
 fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
     let mut cluster = founded_by_an_earlier_release(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
     assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 4\ncontroller n0 "));
+    let doctor_says_so = |cluster: &Cluster| cluster.mqadmin_line("doctor").is_err_and(|it| it.contains("raiseFormat"));
+    wait_until("doctor names the version", TIMEOUT, || doctor_says_so(&cluster));
     let slave = 1 - cluster.wait_master();
     cluster.brokers[slave].stop();
     cluster.wait_whole();
@@ -117,6 +105,7 @@ fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
     assert!(!is_raised && why.contains(&format!("({}) is not heard", cluster.brokers[slave].address)), "{why}");
     cluster.brokers[slave].start();
     wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
+    wait_until("doctor is content", TIMEOUT, || !doctor_says_so(&cluster));
 
     cluster.controllers.iter_mut().for_each(Node::kill);
     cluster.controllers.iter_mut().for_each(Node::start);

@@ -120,6 +120,8 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
     put(table, "brokerVersionDesc", proto::VERSION_NAME);
     put(table, "brokerVersion", proto::VERSION);
     put(table, "batonBuild", proto::release::Release::own().build);
+    put(table, "batonNewestFormat", proto::release::NEWEST_FORMAT);
+    put(table, "batonFormatVersion", *broker.replication.format_version().borrow());
     put(table, "batonClock", wall_ms());
     if let Some(archive) = crate::backup::status(broker) {
         put(table, "batonArchiveBehindMs", archive.behind_ms);

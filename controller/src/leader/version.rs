@@ -1,8 +1,5 @@
 //! Who keeps the format version from rising, and the two cases in which it rises above the lowest one without an
 //! operator's order: controllers that begin empty, and controllers that have forgotten a raise.
-//!
-//! The wish of empty controllers is in the Raft log, so that each leader goes on with it. A controller that is not
-//! heard yet may be of the last release, so the wish and its end are fields of old commands, which that release skips.
 
 use super::{Leader, LeaderEnvironment};
 use crate::liveness::Liveness;
@@ -67,42 +64,24 @@ impl<E: LeaderEnvironment> Leader<E> {
         self.env.controllers()
     }
 
-    /// Gives empty controllers the newest version that all processes allow. A replica applies for its id, and allows
-    /// `founders_limit`. Returns the version if it has to wait for a participant. It then belongs into that entry.
-    pub(crate) async fn choose_first_version(
-        &self,
-        founders_limit: Option<FormatVersion>,
-    ) -> Result<Option<FormatVersion>, RaftError> {
+    /// Gives empty controllers the newest version that all processes allow which they hear. A replica applies for its
+    /// id, and allows `founders_limit`.
+    ///
+    /// This waits for no controller that is still missing, because the cluster would meanwhile archive its messages in
+    /// plain text. If that controller is of an older release, it is refused, and has nothing to lose.
+    pub(crate) async fn choose_first_version(&self, founders_limit: Option<FormatVersion>) -> Result<(), RaftError> {
         if !self.env.read(Replicas::is_blank).await? {
-            return Ok(None);
+            return Ok(());
         }
         // Controllers that have lost their disks are empty too, but hear the replicas of their cluster.
         let others_limit = self.env.query(|now, monitor| monitor.liveness.version_limit_of_unregistered(now)).await?;
         let releases = self.controllers().into_iter().filter_map(|controller| controller.release);
         let limits = releases.map(|release| release.newest_format).chain(founders_limit).chain(others_limit);
-        let newest = limits.fold(NEWEST_FORMAT, FormatVersion::min);
-        Ok((self.try_raise(newest).await? == Support::Open).then_some(newest))
-    }
-
-    /// Goes on with the version that the log wants, if there is one, for as long as this controller leads.
-    pub(crate) fn pursue_wanted_version(&self) {
-        let leader = self.clone();
-        self.env.spawn(async move {
-            while leader.look_at_wanted_version().await.map_or(leader.term().is_ok(), |it| it == Support::Open) {
-                leader.env.sleep(LOOK_AGAIN_MS).await;
-            }
-        });
-    }
-
-    async fn look_at_wanted_version(&self) -> Result<Support, RaftError> {
-        let Some(to) = self.env.read(Replicas::wanted_version).await? else { return Ok(Support::All) };
-        let support = self.try_raise(to).await?;
-        if support == Support::Lacking {
-            // Otherwise the upgrade of that participant would raise the version, and leave no way back.
-            self.propose(RaftCommand::Barrier { broker_set: String::new(), keeps_version: true }).await?;
-            warn_not_raised(to);
+        let to = limits.fold(NEWEST_FORMAT, FormatVersion::min);
+        if self.version().await? < to {
+            self.propose(RaftCommand::RaiseVersion { to }).await?;
         }
-        Ok(support)
+        Ok(())
     }
 
     /// Raises the version before it returns if all participants are heard, and otherwise later in this term. A
@@ -123,7 +102,8 @@ impl<E: LeaderEnvironment> Leader<E> {
                 Ok(Support::Open) | Err(_) => self.env.sleep(LOOK_AGAIN_MS).await,
             }
         }
-        warn_not_raised(to);
+        let advice = "run `mqadmin raiseFormatVersion` when all controllers and replicas run this release";
+        warn!(to, advice, "the format version was not raised");
     }
 
     async fn try_raise(&self, to: FormatVersion) -> Result<Support, RaftError> {
@@ -140,36 +120,9 @@ impl<E: LeaderEnvironment> Leader<E> {
     }
 }
 
-fn warn_not_raised(to: FormatVersion) {
-    let advice = "run `mqadmin raiseFormatVersion` when all controllers and replicas run this release";
-    warn!(to, advice, "the format version was not raised");
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn apply(state: &mut Replicas, entry: &str) {
-        state.apply(1, serde_json::from_str(entry).expect("a command"));
-    }
-
-    #[test]
-    fn the_founders_wish_lasts_through_a_snapshot_until_it_is_met_or_given_up() {
-        let takes_id = |id| {
-            let fields = r#""cluster":"c","broker_set":"a","check_code":"h;1","wanted_version":5"#;
-            format!(r#"{{"ApplyBrokerId":{{"id":{id},{fields}}}}}"#)
-        };
-        for end in [r#"{"RaiseVersion":{"to":5}}"#, r#"{"Barrier":{"broker_set":"","keeps_version":true}}"#] {
-            let mut state = Replicas::default();
-            apply(&mut state, &takes_id(1));
-            apply(&mut state, r#"{"Barrier":{"broker_set":"a"}}"#);
-            let mut state: Replicas = serde_json::from_value(serde_json::json!(state)).expect("a snapshot");
-            assert_eq!((state.version(), state.wanted_version()), (2, Some(5)));
-            apply(&mut state, end);
-            apply(&mut state, &takes_id(2));
-            assert_eq!(state.wanted_version(), None, "{end}");
-        }
-    }
 
     #[test]
     fn a_silent_participant_is_awaited_unless_another_one_is_too_old() {

@@ -229,10 +229,7 @@ impl Task {
                 self.unheard.remove(&broker_set);
                 self.step(Input::Removed { broker_set });
             }
-            RaftEvent::Leading => {
-                self.step(Input::Leading);
-                self.env.leader.pursue_wanted_version();
-            }
+            RaftEvent::Leading => drop(self.step(Input::Leading)),
             RaftEvent::Following => drop(self.step(Input::Following)),
             // `run` handles this event.
             RaftEvent::Stopped(_) => {}

@@ -122,7 +122,6 @@ fn take_id(id: BrokerId) -> RaftCommand {
         id,
         check_code,
         max_sets: None,
-        wanted_version: None,
         promised: None,
         at_ms: 0,
     })

@@ -30,9 +30,6 @@ pub enum RaftCommand {
     /// Changes no set. Once it is decided, so are all earlier entries of the log.
     Barrier {
         broker_set: String,
-        /// Ends [`ApplyBrokerId::wanted_version`]. The older release that is the reason would not read a new command.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        keeps_version: bool,
     },
     /// Later commands follow the rules of this format. Programs that do not know it cannot go on with the log.
     RaiseVersion {
@@ -54,9 +51,6 @@ pub struct ApplyBrokerId {
     /// The newest epoch that the store has promised, if it has had this id under other controllers. 0 for a new store.
     #[serde(default)]
     pub promised: Option<Epoch>,
-    /// The version that a new cluster gets once all its processes are heard. Releases before format 5 skip this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wanted_version: Option<FormatVersion>,
     #[serde(default)]
     pub at_ms: i64,
 }

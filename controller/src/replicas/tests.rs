@@ -214,7 +214,6 @@ impl Machine {
                 id: *id,
                 check_code: check_code.clone(),
                 max_sets: None,
-                wanted_version: None,
                 promised: *promised,
                 at_ms: self.at(),
             }),

@@ -106,7 +106,7 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             let text = format!("names of clusters and broker sets have at most {LONGEST_NAME} bytes");
             return Err(Failure::Text(response::CONTROLLER_INVALID_REQUEST, text));
         }
-        let wanted_version = self.leader.choose_first_version(founders_limit).await?;
+        self.leader.choose_first_version(founders_limit).await?;
         let change = ApplyBrokerId {
             cluster: request.cluster_name,
             broker_set: request.broker_name,
@@ -114,14 +114,10 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             check_code: request.register_check_code,
             max_sets: Some(self.config.max_broker_sets),
             promised: request.promised_epoch.map(|it| newest_epoch(Some(it), Epoch::ZERO)),
-            wanted_version,
             at_ms: wall_ms(),
         };
         match self.leader.apply_broker_id(change).await? {
-            Outcome::BrokerIdApplied => {
-                self.leader.pursue_wanted_version();
-                Ok(Frame::response(response::SUCCESS).with_header(&header))
-            }
+            Outcome::BrokerIdApplied => Ok(Frame::response(response::SUCCESS).with_header(&header)),
             Outcome::Refused(why) => Ok(refused(&why, &header)),
             other => Err(unexpected(&other)),
         }

@@ -218,7 +218,6 @@ async fn serve(
                 id,
                 check_code,
                 max_sets: None,
-                wanted_version: None,
                 promised: None,
                 at_ms,
             };

@@ -85,7 +85,6 @@ async fn apply_id(raft: &Raft, broker_set: &str, id: BrokerId) {
         id,
         check_code,
         max_sets: None,
-        wanted_version: None,
         promised: None,
         at_ms: 0,
     };

@@ -12,7 +12,6 @@ use std::sync::Arc;
 #[derive(Deserialize)]
 pub(in crate::replicas) struct Stored {
     version: Option<FormatVersion>,
-    wanted_version: Option<FormatVersion>,
     sets: BTreeMap<String, BrokerSet>,
     #[serde(default)]
     erased: BTreeMap<String, Erased>,
@@ -24,14 +23,14 @@ pub(in crate::replicas) struct Stored {
 
 impl From<Stored> for Replicas {
     fn from(stored: Stored) -> Replicas {
-        let Stored { version, wanted_version, mut sets, erased, declarations, memories } = stored;
+        let Stored { version, mut sets, erased, declarations, memories } = stored;
         let version = version.unwrap_or(if memories.is_some() { 1 } else { UNMARKED_VERSION });
         for (name, events) in memories.into_iter().flatten() {
             if let Some(set) = sets.get_mut(&name) {
                 set.events = completed(events);
             }
         }
-        Replicas { version, wanted_version, sets, erased, declarations }
+        Replicas { version, sets, erased, declarations }
     }
 }
 

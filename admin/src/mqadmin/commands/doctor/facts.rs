@@ -195,26 +195,32 @@ async fn consumers(admin: &Admin, master: &str, cluster: &str) -> Answer<Consume
 
 async fn controllers(admin: &Admin, named: &BTreeSet<String>, sets: &[String]) -> Controllers {
     let mut group = Controllers { named: Vec::new(), members: 0, settings: Values::default(), sets: BTreeMap::new() };
-    let mut observers = Vec::new();
+    let mut leaders = BTreeSet::new();
     for (address, answer) in named.iter().zip(join_all(named.iter().map(|it| admin.controller_metadata(it))).await) {
-        let knows_leader = async {
-            let metadata = answer?;
+        let knows_leader = answer.map(|metadata| {
             let leader = if metadata.is_leader { Some(address.clone()) } else { metadata.controller_leader_address };
-            let Some(leader) = leader.filter(|it| !it.is_empty()) else { return Ok(false) };
-            if group.members == 0 {
-                group.sets = admin.sync_state_data(&leader, sets).await?.replicas_info_table;
-                let told = admin.succeed(&leader, Frame::request(request::CONTROLLER_GET_METADATA_INFO)).await?;
-                observers = client::nameservers(told.ext.get("observers").unwrap_or(""));
-                let peers = node::properties::list(told.ext.get("peers").unwrap_or("")).count();
-                group.members = peers.saturating_sub(observers.len());
-                // Only those with the controllers' secret may read this.
-                group.settings = Values::parse(&admin.controller_config(&leader).await.unwrap_or_default());
-            }
-            Ok(true)
-        };
-        let knows_leader = knows_leader.await;
+            leader.filter(|it| !it.is_empty()).map(|it| leaders.insert(it)).is_some()
+        });
         group.named.push((address.clone(), knows_leader));
     }
-    group.named.retain(|it| !observers.contains(&it.0));
+    // The others still name a leader that has just failed. That is the leader's problem, and not theirs.
+    leaders.retain(|leader| !group.named.iter().any(|(address, answer)| address == leader && answer.is_err()));
+    for leader in leaders {
+        let Err(why) = ask_leader(admin, &leader, sets, &mut group).await else { break };
+        group.named.retain(|it| it.0 != leader);
+        group.named.push((leader, Err(why)));
+    }
     group
+}
+
+async fn ask_leader(admin: &Admin, leader: &str, sets: &[String], group: &mut Controllers) -> Answer<()> {
+    group.sets = admin.sync_state_data(leader, sets).await?.replicas_info_table;
+    let told = admin.succeed(leader, Frame::request(request::CONTROLLER_GET_METADATA_INFO)).await?;
+    let observers = client::nameservers(told.ext.get("observers").unwrap_or(""));
+    let peers = node::properties::list(told.ext.get("peers").unwrap_or("")).count();
+    group.members = peers.saturating_sub(observers.len());
+    group.named.retain(|it| !observers.contains(&it.0));
+    // Only those with the controllers' secret may read this.
+    group.settings = Values::parse(&admin.controller_config(leader).await.unwrap_or_default());
+    Ok(())
 }

@@ -92,6 +92,8 @@ pub(super) fn diagnose(facts: &Facts) -> Vec<Finding> {
     let replicas = || facts.sets.values().flatten();
     if let Some(versions) = differing(replicas(), "brokerVersionDesc").or(differing(replicas(), "batonBuild")) {
         found.add("versions", "brokers", format!("versions differ: {versions}"), "finish the upgrade (UPGRADING.md)");
+    } else {
+        found.format_version(facts);
     }
     if let Some(limit) = facts.file_limit.filter(|it| *it < FEWEST_FILES) {
         found.add("host-files", "this host", format!("a server started here can open only {limit} files"), MORE_FILES);
@@ -129,6 +131,22 @@ impl Findings {
             return self.add("not-examined", subject, "not examined, because this user may not ask", cure);
         }
         self.add(check, subject, format!("no answer: {why}"), cure);
+    }
+
+    /// Brokers without Baton's controllers have the version 0.
+    fn format_version(&mut self, facts: &Facts) {
+        for (set, replicas) in &facts.sets {
+            let number = |key| replicas.iter().filter(|it| it.is_master).find_map(|it| it.values()?.number(key));
+            if let Some((version, newest)) = number("batonFormatVersion").zip(number("batonNewestFormat"))
+                && version > 0.0
+                && version < newest
+            {
+                let problem = format!("the format version is {version}, so what the programs' {newest} adds is off");
+                let cure =
+                    "run `mqadmin raiseFormatVersion` once you need no way back to the last release (UPGRADING.md)";
+                self.add("format-version", &format!("broker set {set}"), problem, cure);
+            }
+        }
     }
 
     fn archive(&mut self, set: &str, replicas: &[Replica]) {

@@ -22,16 +22,7 @@ impl Controllers {
         let mut it = Controllers { unclean, replicas: Replicas::default(), index: 0, alive: BTreeMap::new() };
         for id in (0..NODES).map(broker_id) {
             let (cluster, broker_set, check_code) = ("lab".into(), SET.into(), id.to_string());
-            let apply = ApplyBrokerId {
-                cluster,
-                broker_set,
-                id,
-                check_code,
-                max_sets: None,
-                wanted_version: None,
-                promised: None,
-                at_ms: 0,
-            };
+            let apply = ApplyBrokerId { cluster, broker_set, id, check_code, max_sets: None, promised: None, at_ms: 0 };
             it.apply(RaftCommand::ApplyBrokerId(apply));
         }
         it
