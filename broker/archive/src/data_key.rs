@@ -26,8 +26,10 @@ impl DataKey {
         keys.into_iter().flat_map(|key| key.0).collect()
     }
 
-    pub(crate) fn decode_all(bytes: &[u8]) -> Vec<DataKey> {
-        bytes.as_chunks().0.iter().copied().map(DataKey).collect()
+    /// Also returns the bytes behind the last key.
+    pub(crate) fn decode_all(bytes: &[u8]) -> (Vec<DataKey>, &[u8]) {
+        let (keys, rest) = bytes.as_chunks();
+        (keys.iter().copied().map(DataKey).collect(), rest)
     }
 
     pub(crate) fn id(&self) -> KeyId {

@@ -7,6 +7,7 @@ use crate::marker::Marker;
 use crate::names::{self, ChunkName, News, PointName};
 use crate::plan::{self, LONGEST_CHUNK, Piece};
 use crate::secrets::Secrets;
+use crate::shelf::PACKS;
 use crate::users::StoredUsers;
 use bytes::Bytes;
 use ha::replica::epochs::EpochHistory;
@@ -180,6 +181,15 @@ impl History {
         Ok(self.list(SETTINGS, "", usize::MAX).await?.into_iter().filter(|name| names::is_settings(name)).collect())
     }
 
+    /// The names of all chunks, settings, points and packs within this history.
+    pub(crate) async fn all_names(&self) -> Result<Vec<String>, ArchiveError> {
+        let mut names: Vec<_> = self.shelf().packs().await?.iter().map(|pack| format!("{PACKS}/{pack}")).collect();
+        for kind in [LOG, SETTINGS, POINTS] {
+            names.extend(self.list(kind, "", usize::MAX).await?.iter().map(|name| format!("{kind}/{name}")));
+        }
+        Ok(names)
+    }
+
     /// Whether a master has completed a round here. One put that an unmount has overtaken does not look like that.
     pub(crate) async fn is_written(&self) -> Result<bool, ArchiveError> {
         Ok(self.newest_point().await?.is_some() && !self.all_settings().await?.is_empty())
@@ -233,10 +243,7 @@ impl History {
         let object = self.get_object(name).await?;
         // The checksum comes first, so a damaged object costs no look at the key lists.
         let lists = match self.unwrap(name, object.clone()).await {
-            Err(ArchiveError::NoKey(_)) => {
-                let secrets = (self.secrets)().map_err(ArchiveError::Unavailable)?;
-                self.open_key_lists(secrets.as_ref()).await?
-            }
+            Err(ArchiveError::NoKey(_)) => self.open_key_lists(self.secrets()?.as_ref()).await?,
             read => return read,
         };
         match self.unwrap(name, object).await {
@@ -253,10 +260,16 @@ impl History {
 
     async fn unwrap(&self, name: &str, object: Bytes) -> Result<Vec<u8>, ArchiveError> {
         let key = envelope::key_of(&object).and_then(|id| self.keyring().keys.get(&id).copied());
-        let (name, full_name) = (name.to_owned(), self.full_name(name));
-        let content = computing(move || envelope::unwrap(&name, &full_name, &object, key)).await?;
-        self.keyring().has_read_plain |= key.is_none();
+        let (owned, full_name) = (name.to_owned(), self.full_name(name));
+        let content = computing(move || envelope::unwrap(&owned, &full_name, &object, key)).await?;
+        if key.is_none() {
+            self.admit_plain(name).await?;
+        }
         Ok(content)
+    }
+
+    pub(crate) fn secrets(&self) -> Result<Option<Secrets>, ArchiveError> {
+        (self.secrets)().map_err(ArchiveError::Unavailable)
     }
 
     pub(crate) fn keyring(&self) -> MutexGuard<'_, Keyring> {

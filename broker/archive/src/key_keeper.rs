@@ -11,6 +11,7 @@ use crate::bucket::ArchiveError;
 use crate::data_key::DataKey;
 use crate::history::History;
 use crate::names::KeyListName;
+use crate::plain_part::PlainPart;
 use crate::secrets::Secrets;
 use proto::Epoch;
 
@@ -68,15 +69,21 @@ impl KeyKeeper {
     }
 
     async fn write(&mut self, secrets: &Secrets) -> Result<KeyListName, ArchiveError> {
+        let known = self.history.keyring().plain_part;
+        let plain_part = match known {
+            Some(part) => part,
+            None => PlainPart::covering(&self.history.all_names().await?, self.epoch),
+        };
         self.last_number += 1;
         let (name, key) = (KeyListName { epoch: self.epoch, number: self.last_number }, DataKey::random());
         let keys: Vec<_> = self.history.keyring().keys.values().copied().chain([key]).collect();
         let own = OwnList { name, secret: secrets.current.clone(), keys: keys.len() };
         // If the put fails and arrives all the same, its new key is never used.
         self.history.keyring().opened.insert(name);
-        self.history.put_key_list(name, keys, secrets.clone()).await?;
+        self.history.put_key_list(name, keys, plain_part, secrets.clone()).await?;
         let mut keyring = self.history.keyring();
         keyring.keys.insert(key.id(), key);
+        keyring.plain_part = Some(plain_part);
         (keyring.writing, self.own) = (Some(key), Some(own));
         Ok(name)
     }

@@ -8,6 +8,7 @@ use crate::data_key::{DataKey, KeyId};
 use crate::envelope;
 use crate::history::{History, KEYS, computing};
 use crate::names::KeyListName;
+use crate::plain_part::PlainPart;
 use crate::secrets::Secrets;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,11 @@ pub(crate) struct Keyring {
     pub opened: BTreeSet<KeyListName>,
     /// Encrypts what is written. The bucket has had it in a list before.
     pub writing: Option<DataKey>,
-    pub has_read_plain: bool,
+    /// `None` until a list has named it.
+    pub plain_part: Option<PlainPart>,
+    /// Whether a plain object has caused a look at the lists.
+    has_looked: bool,
+    has_read_plain: bool,
 }
 
 /// The key lists that the bucket has, oldest first. An error says why one is not opened.
@@ -32,6 +37,25 @@ impl History {
     /// Whether an object without encryption was read. Anybody who may write to the bucket can make such an object.
     pub fn has_read_plain(&self) -> bool {
         self.keyring().has_read_plain
+    }
+
+    /// Fails if this object, which is plain, has to be encrypted.
+    pub(crate) async fn admit_plain(&self, name: &str) -> Result<(), ArchiveError> {
+        let is_known = {
+            let keyring = self.keyring();
+            keyring.has_looked || keyring.plain_part.is_some()
+        };
+        if !is_known {
+            self.open_key_lists(self.secrets()?.as_ref()).await?;
+        }
+        let mut keyring = self.keyring();
+        keyring.has_looked = true;
+        if keyring.plain_part.is_some_and(|part| !part.contains(name)) {
+            let why = "it is plain, although the set has encrypted it: somebody else has written it".to_owned();
+            return Err(ArchiveError::Damaged { name: self.full_name(name), why });
+        }
+        keyring.has_read_plain = true;
+        Ok(())
     }
 
     /// Adds the keys of all lists that the secrets open. Fails only if the bucket does.
@@ -71,7 +95,10 @@ impl History {
         let keys = computing(move || Ok(secrets.decrypt(&object_name(name), &stored))).await?;
         let keys = keys.ok_or_else(|| ArchiveError::OtherSecret(self.folder().to_owned()))?;
         let mut keyring = self.keyring();
-        keyring.keys.extend(DataKey::decode_all(&keys).into_iter().map(|key| (key.id(), key)));
+        let (keys, rest) = DataKey::decode_all(&keys);
+        keyring.keys.extend(keys.into_iter().map(|key| (key.id(), key)));
+        keyring.plain_part =
+            keyring.plain_part.into_iter().chain(PlainPart::decode(rest)).reduce(PlainPart::intersection);
         keyring.opened.insert(name);
         Ok(())
     }
@@ -86,10 +113,12 @@ impl History {
         &self,
         name: KeyListName,
         keys: Vec<DataKey>,
+        plain_part: PlainPart,
         secrets: Secrets,
     ) -> Result<(), ArchiveError> {
         let name = object_name(name);
-        let wrap = move |name: &str| envelope::wrap(name, &secrets.encrypt(name, DataKey::encode_all(keys)), None);
+        let content = [DataKey::encode_all(keys), plain_part.encode()].concat();
+        let wrap = move |name: &str| envelope::wrap(name, &secrets.encrypt(name, content), None);
         self.put_object(name, wrap).await
     }
 

@@ -16,7 +16,8 @@
 //!
 //! - `names`, `plan` say what an object is called, which chunks make up a log, and what has expired. Pure.
 //! - `envelope`, `data_key`, `secrets`, `users` compress, check and encrypt the objects. Pure.
-//! - `keyring` reads the keys, and `key_keeper` writes them anew when the master or the secret changes.
+//! - `keyring` reads the keys, and `key_keeper` writes them anew when the master or the secret changes. `plain_part`
+//!   says which objects are older than the keys.
 //! - `history` reads and writes them, through a [`Bucket`]. `location` opens a `folder`, or a bucket of `s3`, whose
 //!   requests `http` carries. `marker` notices a folder that is not mounted.
 //! - `uploader` adds to a history, `upkeep` expires and verifies it, and `follower` finds what is new in it.
@@ -36,6 +37,7 @@ mod keyring;
 mod location;
 mod marker;
 mod names;
+mod plain_part;
 mod plan;
 mod s3;
 mod secrets;

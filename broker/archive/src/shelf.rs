@@ -9,7 +9,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use std::path::Path;
 use std::sync::Arc;
 
-const PACKS: &str = "packs";
+pub(crate) const PACKS: &str = "packs";
 const PARALLEL_DELETIONS: usize = 4;
 
 /// Cheap to clone.

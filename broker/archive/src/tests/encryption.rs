@@ -157,3 +157,33 @@ async fn format_4_is_written_until_the_version_is_raised_and_stays_readable() {
     successor.keep_keys(secrets(&["secret"]).as_ref(), LOWEST_VERSION).await.unwrap();
     assert!(successor.encrypts());
 }
+
+#[tokio::test]
+async fn a_plain_object_in_the_place_of_an_encrypted_one_is_not_read() {
+    for has_plain_part in [false, true] {
+        let folder = Folder::new();
+        let mut master = folder.master("abcdefg", FIRST).await.unwrap();
+        if has_plain_part {
+            upload(&mut master, 1, 0..4).await;
+            folder.history.shelf().put("0-1", "index", b"old".into()).await.unwrap();
+        }
+        round_with(&mut master, &["secret"], 0..7).await.unwrap();
+        folder.history.shelf().put("4-1", "index", b"new".into()).await.unwrap();
+        // A successor writes another list.
+        let mut successor = folder.with(&["secret"]).master("abcdefg", SECOND).await.unwrap();
+        successor.keep_keys(secrets(&["secret"]).as_ref(), ENCRYPTED_ARCHIVE_FORMAT).await.unwrap();
+        successor.delete_replaced_keys().await.unwrap();
+        assert_eq!(folder.with(&["secret"]).newest().await.unwrap(), "abcdefg");
+
+        let (root, last) = (folder.dir.path().join("c/a/h"), |kind| folder.files(kind).pop().unwrap());
+        let newest_point = folder.files("points").remove(0);
+        for file in [last("log"), last("settings"), newest_point, last("packs").join("index")] {
+            let name = file.strip_prefix(&root).unwrap().to_str().unwrap();
+            std::fs::write(&file, envelope::wrap(name, b"amount=900", None).unwrap()).unwrap();
+            let error = folder.with(&["secret"]).history.get(name).await.unwrap_err().to_string();
+            assert!(error.contains("it is plain"), "{error}");
+        }
+        let old_pack = folder.with(&["secret"]).history.shelf().get("0-1", "index").await;
+        assert_eq!(old_pack.is_ok(), has_plain_part);
+    }
+}
