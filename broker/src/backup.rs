@@ -9,7 +9,7 @@ mod tables;
 mod target;
 pub(crate) mod topic;
 
-use crate::packs::Shelves;
+use crate::packs::integrity::verify_archived;
 use crate::server::Server;
 use anyhow::{Context, ensure};
 use archive::{Bucket, History, Location, Marker, Records, S3Bucket, Secrets, Uploader};
@@ -105,7 +105,7 @@ pub async fn run(server: Arc<Server>, open: OpenBucket, stop: CancellationToken)
             match broker.own_mastership() {
                 Some(mastership) => {
                     let master = Master { broker: broker.clone(), mastership };
-                    master.mastership.while_it_lasts(master.serve(&open, shelves)).await;
+                    master.mastership.while_it_lasts(master.serve(&open, &server)).await;
                     shelves.write_to(None);
                 }
                 None if role.changed().await.is_err() => return,
@@ -132,7 +132,7 @@ struct Uploaded {
 
 impl Master {
     /// Never ends.
-    async fn serve(&self, open: &OpenBucket, shelves: &Shelves) {
+    async fn serve(&self, open: &OpenBucket, server: &Server) {
         let with_point = SetOnce::new();
         let has_history = self.history_id().is_some();
         let keeping_up = async {
@@ -146,8 +146,8 @@ impl Master {
             self.upload_rounds(uploader, &history, &with_point).await;
         };
         // By the first point the history has its keys.
-        let offering = async { shelves.write_to(Some(with_point.wait().await.clone())) };
-        tokio::join!(biased; keeping_up, offering, self.look_after(&with_point));
+        let offering = async { server.shelves.write_to(Some(with_point.wait().await.clone())) };
+        tokio::join!(biased; keeping_up, offering, self.look_after(server, &with_point));
     }
 
     fn period(&self) -> Duration {
@@ -296,7 +296,7 @@ impl Master {
     }
 
     /// Expires and verifies the history, never both at once.
-    async fn look_after(&self, with_point: &SetOnce<History>) {
+    async fn look_after(&self, server: &Server, with_point: &SetOnce<History>) {
         let archive = &self.mastership.archive;
         let mut status = archive.subscribe();
         let mut expires_at = Instant::now();
@@ -309,7 +309,7 @@ impl Master {
             };
             tokio::select! {
                 biased;
-                () = async { _ = status.wait_for(is_asked).await } => self.verify(with_point.get()).await,
+                () = async { _ = status.wait_for(is_asked).await } => self.verify(server, with_point.get()).await,
                 history = is_due => {
                     self.expire(history).await;
                     expires_at = Instant::now() + EXPIRY_PERIOD;
@@ -328,12 +328,21 @@ impl Master {
         }
     }
 
-    async fn verify(&self, history: Option<&History>) {
+    async fn verify(&self, server: &Server, history: Option<&History>) {
         let report = |verification: &ArchiveVerification| {
             self.mastership.archive.send_modify(|status| status.verification = Some(verification.clone()));
         };
         match history {
-            Some(history) => history.verify(report).await,
+            Some(history) => {
+                let packs = verify_archived(server, history, report).await;
+                let with_packs = |others: &ArchiveVerification| ArchiveVerification {
+                    total_objects: packs.total_objects + others.total_objects,
+                    read_objects: packs.read_objects + others.read_objects,
+                    is_complete: others.is_complete,
+                    problems: [&packs.problems[..], &others.problems].concat(),
+                };
+                history.verify(|others| report(&with_packs(others))).await;
+            }
             None => {
                 let problems = vec!["this master has not completed an upload yet".to_owned()];
                 report(&ArchiveVerification { is_complete: true, problems, ..ArchiveVerification::default() });

@@ -4,14 +4,19 @@
 //! written ──▶ listed ──on this disk, and known to each successor──▶ safe ──▶ its file of the log may go
 //!                └──nobody needs it──▶ dropped ──likewise──▶ objects deleted ──▶ removed from the list
 //! ```
-//! With an archive the master writes packs into its history. Without one each replica has them in its store.
+//! With an archive the master writes packs into its history, and each replica keeps a copy of those that a group has
+//! yet to read. Without one each replica has all packs in its store.
 //!
 //! - `shelves` opens the places where packs lie.
 //! - `writer` makes a pack of the log, or of another copy.
 //! - `master` decides which packs are written, moved and dropped.
 //! - `copies` gives this replica the packs that belong into its store, and deletes the others.
+//! - `backlog` decides which archived packs belong there.
+//! - `integrity` verifies the copies in the store and in the archive, and uploads again what the archive has lost.
 
+mod backlog;
 mod copies;
+pub(crate) mod integrity;
 mod master;
 mod shelves;
 mod writer;
@@ -45,6 +50,9 @@ struct Keeper {
     secured: (PackTable, Option<i64>),
     /// When the master next looks at the queues, on the monotonic clock.
     due: Millis,
+    /// When this replica next looks for archived packs that are read, and the master for those that the archive lacks.
+    backlog_due: Millis,
+    archive_due: Millis,
     /// The folders in this replica's store, each with the time since which no list names it. `None` at first.
     folders: Option<BTreeMap<String, Option<Millis>>>,
 }
@@ -52,7 +60,16 @@ struct Keeper {
 pub(crate) async fn run(server: Arc<Server>, client: Client, stop: CancellationToken) {
     static FAILURES: LogLimiter = LogLimiter::new();
     let (clock, secured) = Default::default();
-    let mut keeper = Keeper { server: server.clone(), client, clock, secured, due: 0, folders: None };
+    let mut keeper = Keeper {
+        server: server.clone(),
+        client,
+        clock,
+        secured,
+        due: 0,
+        backlog_due: 0,
+        archive_due: 0,
+        folders: None,
+    };
     while let Some(round) = stop.run_until_cancelled(keeper.round()).await {
         let why = round.as_ref().err().map(|error| format!("{error:#}"));
         if let Some(why) = &why {

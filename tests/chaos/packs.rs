@@ -1,7 +1,7 @@
 //! A group reads what has left the log for packs, while masters die, disks are replaced and the bucket is away
 //! (docs/RETENTION.md).
 
-use super::archive::site::{in_folder, now_ms, restored, spec, wait_archived};
+use super::archive::site::{history_folder, in_folder, now_ms, restored, spec, wait_archived};
 use super::left_behind::expiring_at_once;
 use baton_tests::cluster::CLUSTER_NAME;
 use baton_tests::process::binary;
@@ -10,6 +10,7 @@ use baton_tests::wire::Connection;
 use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, holds_within, logs, queries, wait_for, wait_until};
 use proto::body::MessageTrace;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// They fill some ten files of the log.
@@ -17,7 +18,8 @@ const COUNT: i64 = 200;
 
 fn with_archive(archive: ClusterSpec) -> ClusterSpec {
     let keys = expiring_at_once().broker_keys.into_iter().filter(|it| !it.starts_with("mappedFileSizeCommitLog"));
-    keys.fold(archive, |spec, key| spec.broker_key(&key))
+    // Replicas keep their copies of unread packs only while the disk has room.
+    keys.fold(archive.broker_key("diskMaxUsedSpaceRatio=95"), |spec, key| spec.broker_key(&key))
 }
 
 fn master(cluster: &Cluster) -> &str {
@@ -52,6 +54,35 @@ fn with_backlog(spec: ClusterSpec) -> Cluster {
     send(&cluster, "orders", 0..COUNT);
     push_out_of_the_log(&cluster);
     cluster
+}
+
+/// A cluster in which only the archive has the messages of `orders`, which no group is known to read.
+fn with_reserved_topic(spec: ClusterSpec) -> Cluster {
+    let cluster = Cluster::start(spec);
+    ["orders", "clicks"].iter().for_each(|it| cluster.create_topic(it, 1));
+    cluster.create_group("billing");
+    cluster.mqadmin_line(&format!("updateTopic -c {CLUSTER_NAME} -t orders -r 1 -w 1 -a +reserve.time=8760")).unwrap();
+    send(&cluster, "orders", 0..COUNT);
+    push_out_of_the_log(&cluster);
+    wait_until("no replica has a pack", TIMEOUT, || cluster.brokers.iter().all(|it| blocks(&it.store()).is_empty()));
+    cluster
+}
+
+/// The files with messages in the folder `packs` of a store or a history, in order.
+fn blocks(root: &Path) -> Vec<PathBuf> {
+    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let parts = entries(&root.join("packs")).flat_map(|pack| entries(&pack.path()));
+    let is_block = |name: &str| name.strip_prefix("0-").is_some_and(|offset| offset.parse::<i64>().is_ok());
+    let mut blocks: Vec<_> =
+        parts.filter(|it| is_block(&it.file_name().to_string_lossy())).map(|it| it.path()).collect();
+    blocks.sort();
+    blocks
+}
+
+fn flip_a_bit(file: &Path) {
+    let mut bytes = std::fs::read(file).expect("a part of a pack");
+    bytes[20] ^= 1;
+    std::fs::write(file, bytes).expect("the file is ours");
 }
 
 /// Sends to `clicks`, and waits until all earlier messages have left each replica's log.
@@ -116,8 +147,7 @@ fn without_an_archive_they_survive_the_replacement_of_each_disk() {
 #[test]
 fn a_consumer_waits_while_the_bucket_hangs_and_masters_die() {
     let Some(mut server) = S3Server::start() else { return };
-    let mut cluster = with_backlog(with_archive(spec(server.broker_keys())));
-    assert!(cluster.brokers.iter().all(|it| !it.store().join("packs").exists()));
+    let mut cluster = with_reserved_topic(with_archive(spec(server.broker_keys())));
     let next = read(&cluster, "orders", 0..COUNT / 4);
     server.process.pause();
     kill_master(&mut cluster);
@@ -186,7 +216,8 @@ fn with_20_gb_sent(spec: ClusterSpec) -> Cluster {
 #[ignore = "needs optimized programs: make large"]
 fn after_20_gb_a_group_reads_all_although_masters_die_and_the_bucket_is_away_for_a_minute() {
     let Some(mut server) = S3Server::start() else { return };
-    let mut cluster = with_20_gb_sent(with_archive(spec(server.broker_keys())));
+    // The replicas keep no copies, as on disks that are nearly full.
+    let mut cluster = with_20_gb_sent(with_archive(spec(server.broker_keys())).broker_key("diskMaxUsedSpaceRatio=10"));
     let next = read(&cluster, "orders", 0..LARGE.0 / 4);
     server.process.pause();
     kill_master(&mut cluster);
@@ -214,7 +245,7 @@ fn a_restored_set_takes_the_packs_into_its_own_history() {
     let original = with_backlog(spec.clone());
     wait_archived(&original);
     drop(original);
-    let first = super::archive::site::history_folder(folder.path());
+    let first = history_folder(folder.path());
     let packs = |history: &std::path::Path| {
         let folders = std::fs::read_dir(history.join("packs")).into_iter().flatten().flatten();
         folders.filter(|it| it.path().join("index").exists()).count()
@@ -253,4 +284,53 @@ fn a_deleted_topic_is_restored_up_to_a_time_from_packs_and_log() {
     assert!(cluster.mqadmin_line(&format!("{restore} --until {until}")).unwrap_err().contains("has messages"));
     let shown = cluster.mqadmin_line(&format!("topicStorage -c {CLUSTER_NAME}")).unwrap();
     assert!(shown.contains("again"), "{shown}");
+}
+
+#[test]
+fn the_scrubber_replaces_a_damaged_pack_and_fails_if_no_replica_has_it() {
+    let cluster = with_backlog(expiring_at_once());
+    let scrub = || cluster.mqadmin_line(&format!("scrub -c {CLUSTER_NAME}"));
+    let block = blocks(&cluster.brokers[1].store()).remove(0);
+    let intact = std::fs::read(&block).expect("a block");
+    flip_a_bit(&block);
+    let table = scrub().unwrap();
+    let row = table.lines().find(|row| row.starts_with(&cluster.brokers[1].address)).expect("a row");
+    assert_eq!(Vec::from_iter(row.split_whitespace().skip(4)), ["1", "0", "0", "0"], "repaired, corrected, open, lost");
+    assert!(std::fs::read(&block).expect("a block") == intact);
+
+    cluster.brokers.iter().for_each(|it| flip_a_bit(&blocks(&it.store())[0]));
+    assert!(scrub().unwrap_err().contains("no replica has repaired"));
+}
+
+#[test]
+fn an_archive_that_loses_unread_packs_gets_them_again_from_the_replicas() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let mut cluster = with_backlog(with_archive(in_folder(folder.path())));
+    let archived = blocks(&history_folder(folder.path()));
+    replace_each_disk(&mut cluster);
+    assert!(cluster.brokers.iter().all(|it| blocks(&it.store()).len() == archived.len()));
+    std::fs::remove_file(&archived[0]).expect("the folder is ours");
+    flip_a_bit(&archived[1]);
+    let damaged = std::fs::read(&archived[1]).expect("a block");
+    read(&cluster, "orders", 0..COUNT);
+    wait_until("the missing part is uploaded again", TIMEOUT, || archived[0].exists());
+    cluster.mqadmin_line(&format!("archiveStatus -c {CLUSTER_NAME} -v")).unwrap();
+    assert!(std::fs::read(&archived[1]).expect("a block") != damaged);
+
+    cluster.mqadmin_line(&format!("updateTopic -c {CLUSTER_NAME} -t orders -r 1 -w 1 -a +reserve.time=8760")).unwrap();
+    queries::commit_offset(master(&cluster), "billing", "orders", 0, COUNT).expect("an answer");
+    wait_until("the copies are gone", TIMEOUT, || cluster.brokers.iter().all(|it| blocks(&it.store()).is_empty()));
+    kill_master(&mut cluster);
+    read(&cluster, "orders", 0..COUNT);
+}
+
+#[test]
+fn the_verification_names_a_lost_pack_that_no_replica_has() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let cluster = with_reserved_topic(with_archive(in_folder(folder.path())));
+    let verify = || cluster.mqadmin_line(&format!("archiveStatus -c {CLUSTER_NAME} -v"));
+    verify().unwrap();
+    std::fs::remove_file(&blocks(&history_folder(folder.path()))[0]).expect("the folder is ours");
+    let said = verify().unwrap_err();
+    assert!(said.contains("a pack of orders"), "{said}");
 }

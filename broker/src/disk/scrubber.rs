@@ -1,5 +1,7 @@
-//! Verifies the whole store in *passes*, at a bounded rate. `peers/repair` mends what a pass finds in the log.
+//! Verifies the whole store in *passes*, at a bounded rate. `peers/repair` mends what a pass finds in the log, and
+//! `packs/copies` what it finds in packs.
 
+use crate::packs::integrity;
 use crate::server::Server;
 use crate::stop::stopped;
 use node::clock::monotonic_ms;
@@ -36,6 +38,9 @@ struct Passes {
     from: Offset,
     to: Offset,
     position: Offset,
+    /// The same for the packs in the store, which come after the log.
+    pack_bytes: i64,
+    verified_pack_bytes: i64,
 }
 
 impl Passes {
@@ -59,7 +64,14 @@ impl Scrubber {
         let from = store.min_offset().max(0);
         let to = store.dispatched_offset().max(from);
         *passes = Passes { begun: passes.begun + 1, begun_ms: monotonic_ms(), from, to, position: from, ..*passes };
+        (passes.pack_bytes, passes.verified_pack_bytes) = (0, 0);
         self.has_begun.notify_one();
+    }
+
+    /// Notes the progress of `pass`. Returns false instead if another pass has begun.
+    fn note(&self, pass: &Passes, progress: impl FnOnce(&mut Passes)) -> bool {
+        let mut passes = self.passes.lock();
+        (passes.begun == pass.begun).then(|| progress(&mut passes)).is_some()
     }
 
     /// Time since the last pass was completed, or since the start.
@@ -73,8 +85,8 @@ impl Scrubber {
         ScrubStatus {
             begun: passes.begun,
             completed: passes.completed,
-            total_bytes: passes.to - passes.from,
-            verified_bytes: (passes.position - passes.from).max(0),
+            total_bytes: passes.to - passes.from + passes.pack_bytes,
+            verified_bytes: (passes.position - passes.from).max(0) + passes.verified_pack_bytes,
             bytes_without_checksums: store.bytes_without_checksums(),
             open: damage.open as u64,
             repaired: damage.repaired,
@@ -99,34 +111,53 @@ pub async fn run(server: Arc<Server>, stop: CancellationToken) {
 
 /// Ends early if another pass begins.
 async fn make_pass(server: &Server, stop: &CancellationToken) {
+    let pass = *server.scrubber.passes.lock();
+    let is_verified = verify_log(server, &pass, stop).await && verify_packs(server, &pass, stop).await;
+    let complete = |passes: &mut Passes| (passes.completed, passes.completed_ms) = (pass.begun, monotonic_ms());
+    if is_verified && server.scrubber.note(&pass, complete) {
+        tracing::info!(bytes = pass.to - pass.from, "the log, the queues and the packs are verified");
+    }
+}
+
+/// Returns whether it has come to the end.
+async fn verify_log(server: &Server, pass: &Passes, stop: &CancellationToken) -> bool {
     let Server { scrubber, broker, .. } = server;
-    let pass = *scrubber.passes.lock();
-    let mut position = pass.from;
+    let (mut position, to) = (pass.from, pass.to);
     broker.store.begin_scrub();
     loop {
         let rate = broker.live().scrub_bytes_per_second;
         let bytes = ((rate as f64 * STEP.as_secs_f64()) as u64).min(LARGEST_STEP) as usize;
         let store = broker.store.clone();
-        let Ok(next) = node::task::computing(move || store.scrub(pass.to, bytes)).await else { return };
-        {
-            let mut passes = scrubber.passes.lock();
-            if passes.begun != pass.begun {
-                return;
-            }
-            passes.position = next.unwrap_or(pass.to);
-            if next.is_none() {
-                (passes.completed, passes.completed_ms) = (pass.begun, monotonic_ms());
-                return tracing::info!(bytes = pass.to - pass.from, "the log and the queues are verified");
-            }
+        let Ok(next) = node::task::computing(move || store.scrub(to, bytes)).await else { return false };
+        if !scrubber.note(pass, |passes| passes.position = next.unwrap_or(to)) {
+            return false;
         }
+        let Some(next) = next else { return true };
         // A step ends with a whole message, and skips files that have expired.
-        let next = next.unwrap_or(position);
-        let read = (next - position).clamp(0, proto::remoting::MAX_FRAME as Offset);
+        if stopped(stop, time_for(server, (next - position).clamp(0, proto::remoting::MAX_FRAME as Offset))).await {
+            return false;
+        }
         position = next;
-        if stopped(stop, Duration::from_secs_f64(read as f64 / rate as f64)).await {
-            return;
+    }
+}
+
+/// Returns whether it has come to the end.
+async fn verify_packs(server: &Server, pass: &Passes, stop: &CancellationToken) -> bool {
+    let packs = integrity::local_packs(server);
+    server.scrubber.note(pass, |passes| passes.pack_bytes = packs.iter().map(|pack| pack.bytes as i64).sum());
+    for pack in packs {
+        stop.run_until_cancelled(integrity::scrub(&server.shelves, &pack)).await;
+        let is_current = server.scrubber.note(pass, |passes| passes.verified_pack_bytes += pack.bytes as i64);
+        if !is_current || stopped(stop, time_for(server, pack.bytes as i64)).await {
+            return false;
         }
     }
+    true
+}
+
+/// How long so many bytes take at `scrubBytesPerSecond`.
+fn time_for(server: &Server, bytes: i64) -> Duration {
+    Duration::from_secs_f64(bytes as f64 / server.broker.live().scrub_bytes_per_second as f64)
 }
 
 #[cfg(test)]

@@ -17,12 +17,14 @@ use proto::header::ReadPackRequest;
 use proto::remoting::Frame;
 use queues::pack_format::INDEX;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Longest wait for a part, which comes from the other replica's disk.
 const ANSWER: Duration = Duration::from_secs(10);
 /// A round ends after this long, so that the packs that it has made can replace the log.
-const ROUND_MS: Millis = 5_000;
+pub(super) const ROUND_MS: Millis = 5_000;
 
 #[derive(Debug, thiserror::Error)]
 #[error("it has no intact copy")]
@@ -48,7 +50,7 @@ impl Keeper {
 
     /// Returns whether more work is waiting.
     pub(super) async fn complete_store(&mut self) -> anyhow::Result<bool> {
-        let (server, began) = (self.server.clone(), monotonic_ms());
+        let server = self.server.clone();
         let shelf = server.shelves.open(None).await?;
         if self.folders.is_none() {
             let names = shelf.packs().await?;
@@ -59,22 +61,30 @@ impl Keeper {
             }
             self.folders = Some(names.into_iter().map(|it| (it, None)).collect());
         }
+        // A bucket that is away must not keep this replica from making its copies.
+        let mut failure = self.release_copies().await.err();
         let mut lacking: Vec<_> =
             server.broker.queues.pack_table().all().filter(|it| server.shelves.lacks(it)).cloned().collect();
         lacking.sort_by_cached_key(|it| (server.shelves.is_nowhere(it), it.log.start));
-        let (mut failure, mut has_copied) = (None, false);
+        let (began, mut has_copied) = (monotonic_ms(), false);
         for pack in lacking {
             if monotonic_ms() - began >= ROUND_MS {
                 break;
             }
-            self.note_folder(&pack);
+            self.note_folder(&Pack { history: None, ..Pack::clone(&pack) });
+            let is_damaged = server.shelves.copy_of(&pack) == Some(Copy::Damaged);
             match self.copy(&shelf, &pack).await {
+                // A group that is moved back must not bring a whole archive onto each disk.
+                Err(error) if error.is::<NoCopy>() && pack.history.is_some() && !is_damaged => {
+                    server.shelves.copies.lock().insert(pack.name(), Copy::Released);
+                }
                 Ok(()) => {
+                    server.shelves.repaired.fetch_add(is_damaged.into(), Ordering::Relaxed);
                     server.shelves.copies.lock().insert(pack.name(), Copy::Whole);
                     has_copied = true;
                 }
                 Err(error) => {
-                    if error.is::<NoCopy>() {
+                    if error.is::<NoCopy>() && pack.history.is_none() {
                         server.shelves.copies.lock().insert(pack.name(), Copy::Nowhere);
                     }
                     failure =
@@ -91,6 +101,14 @@ impl Keeper {
         // This fails if the queues have gone with their topic, whose deletion an operator can undo.
         if has_log_of(broker, pack) && writer::from_log(&broker.store, shelf, pack).await.is_ok() {
             return Ok(());
+        }
+        if pack.history.is_some() && self.server.shelves.copy_of(pack) == Some(Copy::Damaged) {
+            let archive = async {
+                writer::from_shelf(shelf, &name, &self.server.shelves.open(pack.history.clone()).await?).await
+            };
+            if archive.await.is_ok() {
+                return Ok(());
+            }
         }
         let others = broker.replication.other_replicas().await.context("the other replicas are not known")?;
         let mut failure = anyhow!(NoCopy);
@@ -117,12 +135,12 @@ impl Keeper {
         }
     }
 
-    /// Deletes the packs that are dropped or have moved, and those that no list has named for a day.
+    /// Deletes the packs that are dropped or released, and those that no list has named for a day.
     pub(super) async fn clear_store(&mut self) -> anyhow::Result<()> {
         let Some(folders) = self.folders.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
         let (Server { broker, shelves, .. }, now) = (&*self.server, monotonic_ms());
-        let stays = |pack: &Pack| pack.history.is_none() && !pack.is_dropped();
-        let listed: BTreeMap<String, bool> = self.secured.0.all().map(|it| (it.name(), stays(it))).collect();
+        let listed: BTreeMap<String, bool> =
+            self.secured.0.all().map(|it| (it.name(), shelves.belongs_here(it))).collect();
         let mut gone = Vec::new();
         for (name, unlisted_since) in folders.iter_mut() {
             let is_unlisted = !listed.contains_key(name) && broker.catalog.is_current();
@@ -132,7 +150,11 @@ impl Keeper {
             }
         }
         for name in gone {
-            shelves.copies.lock().remove(&name);
+            if let Entry::Occupied(copy) = shelves.copies.lock().entry(name.clone())
+                && *copy.get() != Copy::Released
+            {
+                copy.remove();
+            }
             shelves.open(None).await?.delete(&name, INDEX).await?;
             folders.remove(&name);
         }

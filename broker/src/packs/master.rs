@@ -41,11 +41,12 @@ impl Keeper {
         // No step keeps another one from its turn.
         let written = self.write_oldest_file(mastership, now_ms).await;
         let moved = self.move_strays(mastership).await;
+        let completed = self.complete_archive().await;
         let removed = if is_doubtful { Ok(false) } else { self.remove_dropped(mastership, now_ms).await };
         if [&written, &moved, &removed].iter().any(|it| matches!(it, Ok(true))) {
             self.due = 0;
         }
-        dropped?;
+        dropped.and(completed)?;
         Ok(written.context("a pack cannot be written, so its file of the log stays")? | moved? | removed?)
     }
 

@@ -9,9 +9,10 @@ use messaging::config::Config;
 use parking_lot::Mutex;
 use queues::PackSource;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-/// What this replica knows of a pack that belongs into its store.
+/// What this replica knows of a pack's copy in its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Copy {
     Whole,
@@ -19,6 +20,8 @@ pub(super) enum Copy {
     Damaged,
     /// No member of the set has it either.
     Nowhere,
+    /// The archive has the pack, and this replica needs no copy.
+    Released,
 }
 
 pub(crate) struct Shelves {
@@ -31,14 +34,16 @@ pub(crate) struct Shelves {
     writing: Mutex<Option<History>>,
     /// By the pack's name.
     pub(super) copies: Mutex<BTreeMap<String, Copy>>,
+    /// How many damaged copies this process has replaced.
+    pub(super) repaired: AtomicU64,
     /// Of the last round.
     pub(super) failure: Mutex<Option<String>>,
 }
 
 impl Shelves {
     pub(crate) fn new(config: &Config) -> Shelves {
-        let (bucket, opened, writing, copies, failure) = Default::default();
-        Shelves { config: config.clone(), bucket, opened, writing, copies, failure }
+        let (bucket, opened, writing, copies, repaired, failure) = Default::default();
+        Shelves { config: config.clone(), bucket, opened, writing, copies, repaired, failure }
     }
 
     pub(crate) fn write_to(&self, history: Option<History>) {
@@ -78,15 +83,24 @@ impl Shelves {
 
     /// Whether the pack belongs into this replica's store, and is not known to be whole there.
     pub(super) fn lacks(&self, pack: &Pack) -> bool {
-        pack.history.is_none() && !pack.is_dropped() && self.copies.lock().get(&pack.name()) != Some(&Copy::Whole)
+        self.belongs_here(pack) && self.copy_of(pack) != Some(Copy::Whole)
+    }
+
+    /// An archived pack does until `backlog` has released it, so that its file of the log stays for the copy.
+    pub(super) fn belongs_here(&self, pack: &Pack) -> bool {
+        !pack.is_dropped() && (pack.history.is_none() || self.copy_of(pack) != Some(Copy::Released))
     }
 
     pub(super) fn is_nowhere(&self, pack: &Pack) -> bool {
-        self.copies.lock().get(&pack.name()) == Some(&Copy::Nowhere)
+        self.copy_of(pack) == Some(Copy::Nowhere)
+    }
+
+    pub(super) fn copy_of(&self, pack: &Pack) -> Option<Copy> {
+        self.copies.lock().get(&pack.name()).copied()
     }
 
     /// Reads a part in this replica's store. If it is damaged, the next round replaces the pack.
-    async fn own_part(&self, pack: &str, part: &str) -> Result<Vec<u8>, ArchiveError> {
+    pub(super) async fn own_part(&self, pack: &str, part: &str) -> Result<Vec<u8>, ArchiveError> {
         let read = self.open(None).await?.get(pack, part).await;
         if let Err(ArchiveError::Damaged { .. } | ArchiveError::Missing(_)) = read
             && let Some(copy @ Copy::Whole) = self.copies.lock().get_mut(pack)
@@ -105,10 +119,15 @@ fn configured_bucket(config: &Config) -> Result<Arc<dyn Bucket>, ArchiveError> {
 impl PackSource for Shelves {
     fn get<'a>(&'a self, pack: &'a Pack, part: &'a str) -> BoxFuture<'a, Result<Vec<u8>, String>> {
         let read = async move {
-            match &pack.history {
-                None => self.own_part(&pack.name(), part).await,
-                history => self.open(history.clone()).await?.get(&pack.name(), part).await,
+            if pack.history.is_none() {
+                return self.own_part(&pack.name(), part).await;
             }
+            if self.copy_of(pack) == Some(Copy::Whole)
+                && let Ok(content) = self.own_part(&pack.name(), part).await
+            {
+                return Ok(content);
+            }
+            self.open(pack.history.clone()).await?.get(&pack.name(), part).await
         };
         read.map(|read| read.map_err(|error| error.to_string())).boxed()
     }

@@ -4,7 +4,7 @@ use anyhow::anyhow;
 use archive::Shelf;
 use catalog::Pack;
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use node::task;
 use queues::cut;
 use queues::pack_format::{FILTER_BYTES, FILTERS_IN_PART, INDEX, Index, keys_part};
@@ -52,4 +52,10 @@ pub(super) async fn from_copy(shelf: &Shelf, name: &str, read: ReadPart<'_>) -> 
     let copy = |part: String| async move { put(shelf, name, part.clone(), read(part).await?).await.map(drop) };
     stream::iter(parts).map(copy).buffered(PARALLEL_PARTS).try_collect::<()>().await?;
     put(shelf, name, INDEX.to_owned(), index).await.map(drop)
+}
+
+/// Writes the pack `name` as `source` has it.
+pub(super) async fn from_shelf(shelf: &Shelf, name: &str, source: &Shelf) -> anyhow::Result<()> {
+    let read = |part: String| async move { Ok(source.get(name, &part).await?) }.boxed();
+    from_copy(shelf, name, &read).await
 }

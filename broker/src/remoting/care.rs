@@ -1,9 +1,9 @@
 //! Handles BATON_SCRUB (31022), BATON_ARCHIVE_STATUS (31024) and BATON_VERIFY_ARCHIVE (31025). The work takes hours, so
 //! these requests only begin it, and say how far it is.
 
-use crate::backup;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, refusal};
+use crate::{backup, packs};
 use messaging::Broker;
 use node::remoting::{Connection, Reply};
 use proto::header::ScrubRequest;
@@ -15,7 +15,9 @@ pub(super) fn scrub(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
     if request.begin {
         server.scrubber.begin(&server.broker.store);
     }
-    Ok(Reply::Now(json(&server.scrubber.status(&server.broker.store))))
+    let mut status = server.scrubber.status(&server.broker.store);
+    packs::integrity::count_damage(server, &mut status);
+    Ok(Reply::Now(json(&status)))
 }
 
 pub(super) fn archive_status(broker: &Broker, _: &Frame) -> HandledNow {

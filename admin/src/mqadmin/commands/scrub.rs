@@ -20,7 +20,7 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) const SCRUB: Command = Command {
     name: "scrub",
-    about: "Baton: verify the log and the queues of brokers now, and repair them.",
+    about: "Baton: verify the log, the queues and the packs of brokers now, and repair them.",
     options: &[
         Opt::value("b", "brokerAddr", "the broker"),
         Opt::value("c", "clusterName", "all replicas of this cluster"),

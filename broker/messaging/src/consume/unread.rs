@@ -131,7 +131,7 @@ impl UnreadMessages {
     }
 
     /// Each topic and group, with the first unread offset of each queue in which it is behind.
-    pub(crate) fn offsets(&self) -> impl Iterator<Item = (&str, &str, &BTreeMap<i32, i64>)> {
+    pub fn offsets(&self) -> impl Iterator<Item = (&str, &str, &BTreeMap<i32, i64>)> {
         self.groups.iter().map(|it| (&*it.topic, &*it.group, &it.offsets))
     }
 
