@@ -204,3 +204,23 @@ fn a_restore_deletes_a_topic_as_it_passes_the_deletion() {
     copy.create_topic("scratch", 1);
     assert_eq!(queries::read_queue(master_address(&copy), "scratch", 0), Some(Vec::new()));
 }
+
+#[test]
+fn a_restored_topic_can_be_read_in_the_queues_that_the_old_one_has_given_up() {
+    let folder = tempfile::tempdir().expect("temporary folder");
+    let cluster = Cluster::start(in_folder(folder.path()));
+    cluster.create_topic("orders", 4);
+    let master = master_address(&cluster);
+    let sent = baton_tests::wire::call(master, queries::send_request("orders", 3, "paid"), TIMEOUT);
+    assert_eq!(sent.expect("an answer").code, OK);
+    cluster.create_group("billing");
+    queries::commit_offset(master, "billing", "orders", 3, 1).expect("an answer");
+    for queues in ["-r 4 -w 2", "-r 2 -w 2"] {
+        let update = format!("updateTopic -c {CLUSTER_NAME} -t orders {queues}");
+        wait_until("the topic has fewer queues", TIMEOUT, || cluster.mqadmin_line(&update).is_ok());
+    }
+    wait_archived(&cluster);
+    cluster.mqadmin_line(&format!("restoreTopic -c {CLUSTER_NAME} -t orders --to again")).unwrap();
+    let read = wait_for("the queue is served", TIMEOUT, || queries::read_queue(master, "again", 3));
+    assert_eq!(Vec::from_iter(read.iter().map(|it| &it.body[..])), [b"paid"]);
+}

@@ -169,7 +169,12 @@ impl Copier<'_> {
         let (broker, batch) = (&self.server.broker, std::mem::take(&mut self.batch));
         self.bytes = 0;
         ensure!(!broker.replication.has_full_disk(), "the disk is full");
-        ensure!(broker.catalog.settings().topics.get(&self.request.new_topic).is_some(), "the new topic was deleted");
+        let topic = broker.catalog.settings().topics.config(&self.request.new_topic).cloned();
+        let topic = topic.context("the new topic was deleted")?;
+        // The old topic may have had more queues when it got these messages.
+        if let Some(needed) = batch.iter().map(|it| it.queue_id + 1).max().filter(|it| *it > topic.read_queue_nums) {
+            broker.change(vec![Change::PutTopic(TopicConfig { read_queue_nums: needed, ..topic })]).await?;
+        }
         if !batch.is_empty() {
             broker.put_confirmed(&batch).await?;
         }
