@@ -7,3 +7,4 @@ pub(crate) mod provenance;
 pub(crate) mod retention;
 pub(crate) mod scrubber;
 pub(crate) mod store_format;
+pub(crate) mod unsupported_topics;

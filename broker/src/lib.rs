@@ -133,6 +133,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     store_format::check(&config.root())?;
     let dledger = dledger_store::find(&config)?;
     missing_tables::check(&config.root())?;
+    disk::unsupported_topics::check(&config.root())?;
     let access_control = AccessControl::open(&config)?;
     let tls = Tls::new(&config.tls)?.with_secret(config.secret()?)?;
     // Bind before the store is opened, so that a second broker fails before it touches a file.

@@ -14,7 +14,7 @@ use messaging::Broker;
 use node::remoting::Client;
 use proto::Offset;
 use proto::body::{
-    DelayOffsetTable, KvTable, MessageRequestModeTable, SubscriptionGroupWrapper, TimerProgress,
+    DelayOffsetTable, KvTable, MessageRequestModeTable, SubscriptionGroupWrapper, TimerProgress, TopicConfig,
     TopicConfigSerializeWrapper, TopicStatsTable,
 };
 use proto::code::{request, response};
@@ -138,6 +138,9 @@ pub(super) async fn poll_java(
     drop(settings);
     // A replica that has lost a table needs all of them.
     let is_lost = broker.catalog.is_lost();
+    if !same_topics {
+        warn_of_unsupported(&topics);
+    }
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
     let (deleted, holds) = (Arc::new(deleted), Arc::default());
     let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted, holds };
@@ -315,5 +318,16 @@ mod tests {
         assert_eq!(with_timers(own(), None, Some(progress(20))), both(1, 20));
         assert_eq!(with_timers(own(), Some(table(2, None)), Some(progress(20))), both(2, 20));
         assert_eq!(with_timers(own(), both(2, 30), Some(progress(20))), both(2, 30), "the checkpoint tells less");
+    }
+}
+
+/// See [`crate::disk::unsupported_topics`].
+fn warn_of_unsupported(topics: &TopicConfigSerializeWrapper) {
+    let is_compacted = |it: &&TopicConfig| it.attributes.get("cleanup.policy").is_some_and(|it| it == "COMPACTION");
+    let compacted = topics.topic_config_table.values().filter(is_compacted).map(|it| &it.topic_name);
+    let names: Vec<_> = compacted.chain(topics.topic_queue_mapping_detail_map.keys()).collect();
+    if !names.is_empty() {
+        let advice = "copy their messages into ordinary topics before this replica becomes the master";
+        tracing::error!(?names, advice, "the master has compacted or static topics, which Baton cannot serve");
     }
 }
