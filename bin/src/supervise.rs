@@ -10,7 +10,7 @@
 //! and the configuration that are on disk at that time. The child dies with the parent.
 
 mod program;
-mod restart_policy;
+pub(crate) mod restart_policy;
 mod sockets;
 
 use crate::notify;
@@ -178,7 +178,7 @@ impl Supervisor {
     }
 }
 
-fn ended(status: ExitStatus) -> ChildExit {
+pub(crate) fn ended(status: ExitStatus) -> ChildExit {
     match (status.code(), status.signal()) {
         (Some(code), _) => ChildExit::Code(code),
         (None, signal) => ChildExit::Signal(signal.unwrap_or_default()),
@@ -186,22 +186,22 @@ fn ended(status: ExitStatus) -> ChildExit {
 }
 
 /// The socket on which children report that they accept requests.
-struct Ready {
+pub(crate) struct Ready {
     socket: UnixDatagram,
-    name: String,
+    pub name: String,
 }
 
 impl Ready {
-    fn new() -> anyhow::Result<Ready> {
+    pub fn new() -> anyhow::Result<Ready> {
         // Containers that share a network share these names, and may have the same process ids.
         let name = format!("@baton-supervisor-{:016x}", RandomState::new().hash_one(std::process::id()));
         let bound = notify::address(&name).and_then(|it| std::os::unix::net::UnixDatagram::bind_addr(&it));
-        let socket = bound.context("cannot make a socket for the broker to report to")?;
+        let socket = bound.context("cannot make a socket for the server to report to")?;
         socket.set_nonblocking(true)?;
         Ok(Ready { socket: UnixDatagram::from_std(socket)?, name })
     }
 
-    async fn said(&self) {
+    pub async fn said(&self) {
         let mut said = [0; 256];
         loop {
             // On an error the supervisor only assumes that the child has never served.

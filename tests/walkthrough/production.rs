@@ -244,7 +244,7 @@ fn a_cluster_is_set_up_closed_gets_new_credentials_under_load_and_survives_a_los
 }
 
 #[test]
-fn one_host_is_set_up_in_a_folder_and_stops_in_order() {
+fn one_host_is_set_up_in_a_folder_restarts_its_nameserver_and_stops_in_order() {
     let Some(network) = Network::of(&["a"]) else { return };
     let folder = tempfile::Builder::new().prefix("baton-folder-").tempdir().expect("temporary folder");
     let mut host = Terminal::open_on(&network, folder.path(), "a");
@@ -253,6 +253,9 @@ fn one_host_is_set_up_in_a_folder_and_stops_in_order() {
     host.types("mqadmin updateTopic -t orders");
     host.until("mqadmin sendMessage -t orders -p first", |said| said.contains("SEND_OK"));
     assert_eq!(host.types("find node -type f -perm /077").trim(), "node/ca.pem");
+    host.types("kill -9 $(pgrep -P $(jobs -p %1) -f ^mqnamesrv)");
+    host.until("cat node.log", |said| said.contains("mqnamesrv has died"));
+    host.until("mqadmin sendMessage -t orders -p second || true", |said| said.contains("SEND_OK"));
     host.types("kill %1; wait %1");
     assert!(!Path::new(&folder.path().join("a/node/data/broker/abort")).exists(), "the broker has stopped cleanly");
 }
