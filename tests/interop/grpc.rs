@@ -14,6 +14,7 @@ mod producing;
 mod proxy;
 pub mod two_sets;
 mod users;
+mod verifying;
 
 use baton_tests::process::Process;
 use baton_tests::sdk::{Program, Sdk, lint_python};

@@ -16,6 +16,7 @@
 //! | `close` | | |
 //!
 //! A driver knows only the commands of its library's [`Feature`]s. The producers of Node.js also take `timeout`.
+//! The producers of Python and Node.js speak TLS if they get `tls`.
 //!
 //! The [remoting clients](super::Remoting) take their nameservers as endpoints, and a group for producers too. Go's
 //! knows `producer`, `push` and a plain `send`. Java's know these:
@@ -78,6 +79,15 @@ pub struct Delivery {
 impl Driver {
     pub fn start(sdk: Sdk) -> Arc<Driver> {
         Driver::spawn(Library::Newest(sdk.language), |home| sdk.command(Program::Driver, home))
+    }
+
+    /// Its clients verify servers with the authority in this file, as docs/SECURITY.md says.
+    pub fn start_trusting(sdk: Sdk, authority: &Path) -> Arc<Driver> {
+        Driver::spawn(Library::Newest(sdk.language), |home| {
+            let mut command = sdk.command(Program::Driver, home);
+            command.env("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", authority);
+            command
+        })
     }
 
     pub(super) fn spawn(library: Library, command_in: impl FnOnce(&Path) -> Command) -> Arc<Driver> {

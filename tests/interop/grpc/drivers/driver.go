@@ -5,7 +5,10 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"log"
 	"os"
 	"strconv"
 	"strings"
@@ -29,7 +32,24 @@ var (
 	clients, received sync.Map
 )
 
+// verifyServers is the recipe in docs/SECURITY.md.
+func verifyServers(caFile string) {
+	pem, err := os.ReadFile(caFile)
+	roots := x509.NewCertPool()
+	if err != nil || !roots.AppendCertsFromPEM(pem) {
+		log.Fatalf("no authority in %s: %v", caFile, err)
+	}
+	verified := rmq.WithRpcClientConnOption(rmq.WithTLSConfig(&tls.Config{RootCAs: roots}))
+	connect := rmq.NewRpcClient
+	rmq.NewRpcClient = func(target string, options ...rmq.RpcClientOption) (rmq.RpcClient, error) {
+		return connect(target, append(options, verified)...)
+	}
+}
+
 func main() {
+	if caFile := os.Getenv("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"); caFile != "" {
+		verifyServers(caFile)
+	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		c := command{}
 		for _, field := range strings.Split(lines.Text(), "\t") {

@@ -35,6 +35,7 @@ async function run(command) {
 async function start(command) {
   const { endpoints, topic, user, secret, sql, tag = '*' } = command;
   const config = { endpoints, namespace: '', sessionCredentials: user && { accessKey: user, accessSecret: secret } };
+  if (command.tls) config.sslEnabled = true;
   if (command.timeout) config.requestTimeout = command.timeout * 1000;
   const consumer = { ...config, consumerGroup: command.group };
   const subscriptions = new Map([[topic, sql ? new rmq.FilterExpression(sql, FilterType.SQL) : tag]]);

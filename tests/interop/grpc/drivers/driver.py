@@ -70,7 +70,7 @@ def create(command: Command) -> Client:
     topics = {topic: rmq.FilterExpression(command.get("sql") or command.get("tag", "*"), kind)}
     match command["do"]:
         case "producer":
-            return rmq.Producer(config, [topic], callbacks)
+            return rmq.Producer(config, [topic], callbacks, tls_enable="tls" in command)
         case "simple":
             return rmq.SimpleConsumer(config, group, topics, await_duration=1)
         case "push":
