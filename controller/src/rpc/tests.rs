@@ -151,7 +151,7 @@ async fn a_session_is_answered_as_rocketmq_answers_it() {
         0 | brokerName=a clusterName=c | {"syncStateSet":[],"syncStateSetEpoch":0}
         0 | masterEpoch=0 | {"syncStateSet":[],"syncStateSetEpoch":0}
         2008 | Broker metadata is not existed
-        0 | Heart beat success | batonFormatVersion=5 leaseMills=0 masterEpoch=0 syncStateSetEpoch=0
+        0 | Heart beat success | batonFormatVersion=6 leaseMills=0 masterEpoch=0 syncStateSetEpoch=0
         0 | masterAddress=10.0.0.1:1 masterBrokerId=1 masterEpoch=1 syncStateSetEpoch=1 | {"brokerMemberGroup":{"brokerAddrs":{"1":"10.0.0.1:1","2":"10.0.0.2:1"},"brokerName":"a","cluster":"c"},"syncStateSet":[1]}
         2011 | The old master 1 is still alive, not need to elect new master for broker a | masterAddress=10.0.0.1:1 masterBrokerId=1 masterEpoch=1 syncStateSetEpoch=1 | {"syncStateSet":[1]}
         2006 | Rejecting alter syncStateSet request because the replicas {2} don't alive | newSyncStateSetEpoch=0
