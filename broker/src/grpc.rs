@@ -36,6 +36,7 @@ mod sessions;
 mod settings;
 mod status;
 mod telemetry;
+mod topic_type;
 
 use crate::server::Server;
 use axum::http::Uri;

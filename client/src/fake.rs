@@ -120,6 +120,7 @@ pub(crate) struct Received {
     pub(crate) code: i32,
     pub(crate) header: SendMessageRequest,
     pub(crate) body: Bytes,
+    pub(crate) has_unique_ids: bool,
 }
 
 /// A broker that keeps the requests that it receives.
@@ -141,7 +142,13 @@ impl Broker {
             }
             let header = SendMessageRequest::read_v2(&request.ext).unwrap();
             let mut log = log.lock();
-            log.push(Received { code: request.code, header: header.clone(), body: request.body.clone() });
+            let has_unique_ids = request.ext.contains_key(proto::forward::UNIQUE_IDS);
+            log.push(Received {
+                code: request.code,
+                header: header.clone(),
+                body: request.body.clone(),
+                has_unique_ids,
+            });
             match *how.lock() {
                 Behaviour::Store => Reply::Now(
                     Frame::response(response::SUCCESS)

@@ -5,8 +5,8 @@
 //! no answer, the producer waits and checks the route meanwhile. It gives up the attempt as soon as there is a new
 //! master, because a master that hangs keeps its connections open.
 //!
-//! Duplicates: if the outcome of an attempt is unknown, the retry may store the message a second time, with the same
-//! UNIQ_KEY.
+//! Duplicates: if the outcome of an attempt is unknown, the retry has the same UNIQ_KEY. One of Baton's broker sets
+//! stores the message once. A RocketMQ broker or another set stores it a second time.
 //!
 //! Order: a caller that awaits each send has its messages in order. Concurrent sends to one queue reach the wire in the
 //! order in which their futures are first polled. If a master fails with several sends under way, their retries may
@@ -258,9 +258,8 @@ impl Producer {
                 }
             };
             attempts += 1;
-            // A first attempt needs no look-up.
-            let command = prepared.command(&queue);
-            let command = if maybe_stored { command.with_ext(proto::forward::UNIQUE_IDS, true) } else { command };
+            // The first attempt too: a master that has hung passes it on after the retry is stored.
+            let command = prepared.command(&queue).with_ext(proto::forward::UNIQUE_IDS, true);
             let attempt = attempt::run(&self.shared, &entry, command, &queue, &address, deadline).await;
             let (why, refusing) = match attempt {
                 Attempt::Stored(answer) => {

@@ -8,6 +8,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+/// The parser's events that a file may cause with its aliases expanded. Each key and each value is one.
+const BASE_EVENTS: usize = 1_000_000;
+const EVENTS_PER_BYTE: usize = 2;
+const BYTES_PER_EVENT: usize = 64;
+
 /// A mistake, with its line if that is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {
@@ -68,9 +73,7 @@ fn deserialize<T: DeserializeOwned + Default>(text: &str) -> Result<T, Mistake> 
     if text.trim().is_empty() {
         return Ok(T::default());
     }
-    // A snippet would show secrets.
-    let options = serde_saphyr::options! { with_snippet: false };
-    let read = serde_saphyr::from_str_with_options::<Option<T>>(text, options);
+    let read = serde_saphyr::from_str_with_options::<Option<T>>(text, options(text.len()));
     read.map(Option::unwrap_or_default).map_err(|error| {
         let why = error.to_string();
         // The line is told once.
@@ -78,6 +81,24 @@ fn deserialize<T: DeserializeOwned + Default>(text: &str) -> Result<T, Mistake> 
         let why = if why.contains("null into string") { "an entry is empty: remove it" } else { why }.to_owned();
         Mistake { line: error.location().map(|it| it.line()), why }
     })
+}
+
+/// A file of any size can be read, and aliases cannot make it take memory out of proportion to its size.
+fn options(file_bytes: usize) -> serde_saphyr::Options {
+    let events = BASE_EVENTS + EVENTS_PER_BYTE * file_bytes;
+    let budget = serde_saphyr::budget! {
+        max_events: events,
+        max_nodes: events,
+        max_aliases: events,
+        max_anchors: events,
+        max_merge_keys: events,
+        max_recorded_anchor_events: events,
+        max_total_scalar_bytes: BYTES_PER_EVENT * events,
+        enforce_alias_anchor_ratio: false,
+    };
+    let alias_limits = serde_saphyr::alias_limits! { max_total_replayed_events: events };
+    // A snippet would show secrets.
+    serde_saphyr::options! { with_snippet: false, budget: budget, alias_limits: alias_limits }
 }
 
 /// The keys of a mapping.
@@ -102,5 +123,31 @@ impl<'de> Visitor<'de> for Keys {
             self.0.push(key);
         }
         Ok(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_entries_may_share_one_anchor() {
+        let text = "topics:\n  - &usual {queues: 4}\n".to_owned() + &"  - {<<: *usual, perm: 6}\n".repeat(11_000);
+        let file: BTreeMap<String, Vec<BTreeMap<String, i32>>> = deserialize(&text).unwrap();
+        assert_eq!(file["topics"].iter().filter(|topic| topic["queues"] == 4).count(), 11_001);
+    }
+
+    #[test]
+    fn a_long_file_is_read() {
+        let list: Vec<IgnoredAny> = deserialize(&"- []\n".repeat(BASE_EVENTS / 2)).unwrap();
+        assert_eq!(list.len(), BASE_EVENTS / 2);
+    }
+
+    #[test]
+    fn aliases_cannot_make_a_short_file_huge() {
+        let level = |level: usize| format!("- &a{level} [{}]\n", format!("*a{}, ", level - 1).repeat(10));
+        let text = "- &a0 [x]\n".to_owned() + &String::from_iter((1..10).map(level));
+        let why = deserialize::<serde_json::Value>(&text).unwrap_err().why;
+        assert!(why.contains("budget") || why.contains("limit"), "{why}");
     }
 }

@@ -7,6 +7,7 @@ mod export;
 mod file;
 mod losses;
 mod plan;
+mod policy_size;
 mod tables;
 
 use super::{Common, one_line};

@@ -8,7 +8,7 @@ use super::servers::{Link, Servers};
 use super::tally::Tally;
 use crate::measuring::{TIMEOUT, until};
 use crate::rate::{Work, repeat_within};
-use crate::requests::{create_topics, send};
+use crate::requests::{send, set_attributes};
 use admin::mqbench::quick_start::BROKER_SET;
 use anyhow::{Context, bail, ensure};
 use baton_tests::queries::is_from_index_files;
@@ -158,7 +158,8 @@ impl Cell {
     async fn create(servers: &Servers, feature: Feature, load: Load) -> anyhow::Result<Arc<Cell>> {
         let (Servers { admin, master, .. }, id) = (servers, rand::random());
         let topic = format!("{feature:?}-{id:08X}");
-        admin.succeed(master, create_topics([topic.clone()].into_iter(), feature.queues())).await?;
+        let attributes = if feature == Feature::Order { "+message.type=FIFO" } else { "" };
+        admin.succeed(master, set_attributes(&topic, feature.queues(), attributes)).await?;
         let (group_name, consume_message_orderly) = (topic.clone(), feature == Feature::Order);
         let group = SubscriptionGroupConfig { group_name, consume_message_orderly, ..Default::default() };
         admin.create_group(master, &group).await?;

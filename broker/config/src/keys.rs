@@ -392,7 +392,8 @@ pub struct Config {
     /// Proxies and load balancers whose PROXY headers name the real client, for policies, quotas and the audit log.
     /// Addresses or networks, separated by `;`. Default: none.
     pub trusted_proxies: String,
-    /// A topic with the attribute `message.type` takes only messages of that type from gRPC clients.
+    /// A topic with the attribute `message.type` takes only messages of that type from gRPC clients, and one without
+    /// it takes no message group.
     /// RocketMQ: a key of its proxy.
     pub enable_topic_message_type_check: bool,
     /// A gRPC push consumer's messages stay invisible for this long after their last renewal. RocketMQ: 60000, a key

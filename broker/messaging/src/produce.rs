@@ -7,7 +7,7 @@ mod recall;
 pub(crate) mod send;
 pub(crate) mod send_back;
 
-pub use deduplication::deduplicates;
+pub use deduplication::{deduplicates, expect_retry};
 pub use end_transaction::{CommitOrRollback, TransactionEnd, end_transaction};
 pub use recall::recall;
 pub use send::{

@@ -3,6 +3,7 @@
 use super::operation::{Failure, Here, Operation};
 use super::other_sets::OtherSets;
 use super::status::{self, internal, successful};
+use super::topic_type::TopicType;
 use crate::forward;
 use crate::peers::topology::{BrokerSet, NoSets, Sets};
 use crate::router;
@@ -17,7 +18,7 @@ use parking_lot::Mutex;
 use proto::Millis;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::{request, response};
-use proto::grpc::v2::{Code, MessageType, Status};
+use proto::grpc::v2::{Code, Status};
 use proto::header::{GetSubscriptionGroupConfigRequest, GetTopicConfigRequest};
 use proto::printable;
 use proto::remoting::Frame;
@@ -148,16 +149,12 @@ impl Cluster {
         tokio::time::timeout(ANSWER, self.other_sets.ask(set, frame)).await.map_err(|_| status::late())
     }
 
-    /// The only type of messages that a topic takes. `None` if it takes all.
-    pub async fn message_type(&self, topic: &str, sets: &Sets) -> Result<Option<MessageType>, Status> {
+    pub async fn topic_type(&self, topic: &str, sets: &Sets) -> Result<TopicType, Status> {
         if !self.broker().config.enable_topic_message_type_check {
-            return Ok(None);
+            return Ok(TopicType::Mixed);
         }
-        let of = |attributes: &Attributes| {
-            let name = attributes.get("message.type")?;
-            MessageType::ALL.into_iter().find(|it| it.name() == name)
-        };
-        Ok(self.of_topic(Target { set: &self.nearest(sets).name, topic }, of).await?.flatten())
+        let target = Target { set: &self.nearest(sets).name, topic };
+        Ok(self.of_topic(target, TopicType::of).await?.unwrap_or(TopicType::Unspecified))
     }
 
     /// Reads the attributes of a topic. `None` if this set is asked, and lacks it.

@@ -6,6 +6,7 @@ use super::operation::Append;
 use super::placement::{self, Place};
 use super::session::Session;
 use super::status::{self, internal};
+use super::topic_type::TopicType;
 use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
 use catalog::declaration::layout::Layout;
@@ -50,8 +51,8 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
         .broker()
         .check_user_limits(&session.user, || [request.messages.len(), arrived])
         .map_err(status::of_error)?;
-    let only_type = cluster.message_type(topic, &sets).await?;
-    let mut messages = checked(&cluster.broker().live(), topic, only_type, request.messages)?;
+    let topic_type = cluster.topic_type(topic, &sets).await?;
+    let mut messages = checked(&cluster.broker().live(), topic, topic_type, request.messages)?;
     if arrival.abilities().makes_ids_per_call {
         let producer = format!("{:08X}", proto::message::body_crc(session.id.as_bytes()));
         messages.iter_mut().for_each(|it| proto::properties::push(&mut it.properties, PRODUCER, &producer));
@@ -82,7 +83,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
 fn checked(
     config: &Config,
     topic: &str,
-    only: Option<MessageType>,
+    topic_type: TopicType,
     all: Vec<v2::Message>,
 ) -> Result<Vec<Incoming>, Status> {
     let limit = i64::try_from(config.max_delay_time_mills).ok().filter(|limit| *limit > 0).unwrap_or(i64::MAX);
@@ -91,9 +92,7 @@ fn checked(
     let check = |message| {
         let message = Incoming::new(topic, message, bounds)?;
         bounds.body_bytes -= message.body.len();
-        let Some(only) = only.filter(|it| *it != message.kind) else { return Ok(message) };
-        let why = format!("topic {topic} has message.type={}, and the message is {}", only.name(), message.kind.name());
-        Err(Code::MessagePropertyConflictWithType.because(why))
+        topic_type.check(topic, message.kind).map(|()| message)
     };
     all.into_iter().map(check).collect()
 }

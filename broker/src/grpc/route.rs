@@ -37,9 +37,9 @@ pub async fn query(arrival: Arrival, request: v2::QueryRouteRequest) -> Result<v
     let topic = topic_name(&request.topic)?;
     let session = arrival.admit(request::GET_ROUTEINFO_BY_TOPIC, &[Check::look_up(topic)]).await?;
     let sets = session.cluster.newest_sets(topic).await?;
-    let only = session.cluster.message_type(topic, &sets).await?;
+    let topic_type = session.cluster.topic_type(topic, &sets).await?;
     let known = arrival.abilities().message_types.iter().copied();
-    let types: Vec<_> = known.filter(|kind| only.is_none_or(|only| only == *kind)).collect();
+    let types: Vec<_> = known.filter(|kind| topic_type.announces(*kind)).collect();
     let mut message_queues = Vec::new();
     for (set, brokers) in brokers(&arrival, &session, topic, &sets, request.endpoints).await? {
         for id in 0..set.read_queues.max(set.write_queues).clamp(1, MOST_QUEUES) {

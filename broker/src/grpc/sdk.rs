@@ -29,7 +29,8 @@ pub struct Abilities {
     pub receives_side_by_side: bool,
     pub digest: BodyDigest,
     /// Whether each call of `send` makes new message ids. C++'s SDK and Rust's make them with the message.
-    /// Python's keeps them in the caller's object, where each attempt reads the id of the newest call.
+    /// Python's keeps them in the caller's object, where each attempt reads the id of the newest call. Each worker
+    /// thread of Node.js counts ids from 0, so threads that start in one millisecond make equal ones.
     pub makes_ids_per_call: bool,
 }
 
@@ -67,7 +68,7 @@ impl Abilities {
             repeats_receive_after: 0,
             receives_side_by_side: false,
             digest: BodyDigest::Md5,
-            makes_ids_per_call: matches!(sdk.language, "JAVA" | "GO" | "NODE_JS" | "DOTNET"),
+            makes_ids_per_call: matches!(sdk.language, "JAVA" | "GO" | "DOTNET"),
         };
         let known = Abilities {
             message_types: &MessageType::ALL,

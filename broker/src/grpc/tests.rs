@@ -21,11 +21,20 @@ use proto::grpc::v2::telemetry_command::Command as Telemetry;
 use proto::grpc::v2::{self, Code, Resource, Status, SystemProperties};
 use proto::remoting::Frame;
 
+const MIXED: &str = "+message.type=MIXED";
+
 /// A broker with the topic `T`, and a client of it.
 async fn start(change: impl FnOnce(&mut Config)) -> (Fixture, Client) {
     let broker = Fixture::start_with(change).await;
     create_topic(&broker, "T", "").await;
     let client = connect(&broker, "one").await;
+    (broker, client)
+}
+
+/// The same with a topic that takes message groups beside other messages.
+async fn start_mixed(change: impl FnOnce(&mut Config)) -> (Fixture, Client) {
+    let (broker, client) = start(change).await;
+    create_topic(&broker, "T", MIXED).await;
     (broker, client)
 }
 

@@ -150,7 +150,8 @@ pub fn read_pop(header: PopMessageRequest) -> PopRequest {
         invisible_ms: header.invisible_time,
         poll_time: header.poll_time,
         born_time: header.born_time,
-        begins_at_end: header.init_mode == INIT_MODE_MAX,
+        // As in RocketMQ, an unknown mode does not replay a topic's history.
+        begins_at_end: header.init_mode != INIT_MODE_MIN,
         expression_type: header.expression_type,
         expression: header.expression,
         in_order: header.order == Some(true),

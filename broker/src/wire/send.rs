@@ -100,6 +100,9 @@ pub(crate) fn settled(
     durability: Result<Durability, OperationError>,
 ) -> Reply {
     let broker = &server.broker;
+    if !matches!(durability, Ok(Durability::Confirmed | Durability::Deposed)) {
+        produce::expect_retry(broker, request.born_host(), stored.position);
+    }
     let with_code = |code, response| Frame { code, ..accepted(broker, response) };
     Reply::Now(match durability {
         Ok(Durability::Confirmed) => accepted(broker, stored.response),

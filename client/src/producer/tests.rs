@@ -49,7 +49,7 @@ async fn a_message_is_stored_and_its_place_returned() {
     let result = producer.send_to(&message(), &queue("a")).await.unwrap();
     assert_eq!((result.status, result.queue.clone(), result.queue_offset), (SendStatus::SendOk, queue("a"), 0));
     assert_eq!((result.offset_msg_id.as_str(), result.attempts), ("7F00000100002A9F0000000000000001", 1));
-    let Received { code, header, body } = broker.received().remove(0);
+    let Received { code, header, body, .. } = broker.received().remove(0);
     assert_eq!((code, &body[..], header.queue_id, header.sys_flag), (310, &b"body"[..], 1, 0));
     assert_eq!((header.producer_group.as_str(), header.default_topic.as_str()), ("PG", "TBW102"));
     let properties = header.properties.unwrap();
@@ -105,6 +105,7 @@ async fn follows_after(behaviour: Behaviour) {
     let key =
         |it: &Received| proto::properties::get(it.header.properties.as_deref().unwrap(), "UNIQ_KEY").map(str::to_owned);
     assert_eq!(key(&new.received()[0]), Some(result.msg_id), "a retry keeps its id");
+    assert!([&old, &new].iter().all(|it| it.received()[0].has_unique_ids), "either attempt may be stored first");
 }
 
 #[tokio::test]
@@ -360,7 +361,7 @@ async fn a_batch_is_one_request() {
     let batch: Vec<_> = (0..3).map(|it| Message::new("T", format!("m{it}")).with_keys("k")).collect();
     let result = producer.send_batch(&batch, Some(&queue("a"))).await.unwrap();
     let keys: Vec<_> = result.msg_id.split(',').collect();
-    let Received { code, header, body } = broker.received().remove(0);
+    let Received { code, header, body, .. } = broker.received().remove(0);
     assert_eq!((code, header.batch), (320, Some(true)));
     let stored = proto::batch::decode(&body).unwrap();
     assert!(stored.iter().map(|it| &it.body).eq(batch.iter().map(|it| &it.body)));

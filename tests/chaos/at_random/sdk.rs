@@ -15,7 +15,7 @@ pub struct SdkProducer(Senders);
 impl SdkProducer {
     pub fn start(cluster: &Cluster) -> Option<SdkProducer> {
         let driver = Driver::start(Sdk::find(Language::Java)?);
-        cluster.create_topic_everywhere(TOPIC, QUEUES);
+        cluster.create_mixed_topic(TOPIC, QUEUES);
         let producer = driver.client("producer", &cluster.broker_list(), TOPIC, &[]).expect("a producer");
         Some(SdkProducer(Senders::start(producer, THREADS, REST)))
     }

@@ -79,7 +79,10 @@ fn a_file_is_applied_once_exported_and_pruned() {
 #[test]
 fn a_wrong_file_changes_nothing_and_names_its_line() {
     let sets = Sets::start(2);
+    let policy = |number| format!("      - {{resource: 'Topic:orders-{number}', actions: [Pub]}}\n");
+    let many_policies = "    policies:\n".to_owned() + &String::from_iter((0..3_000).map(policy));
     for (right, wrong, said) in [
+        ("    policies:\n", &*many_policies, "cluster.yaml:12: shop: its policies would take"),
         ("type: FIFO", "type: Fifo", "cluster.yaml:2: orders: message.type=Fifo: want"),
         ("queues: 4", "queus: 4", "cluster.yaml:4: unknown field `queus`"),
         ("broker-b:", "broker-x:", "cluster.yaml:5: audit: there is no set broker-x"),

@@ -33,7 +33,8 @@ fn cost_figures() {
 }
 
 fn start(prepare: impl FnOnce(&mut Node)) -> Cluster {
-    let mut cluster = Cluster::prepare(&ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() });
+    let spec = ClusterSpec { controllers: 0, brokers: 1, ..ClusterSpec::default() };
+    let mut cluster = Cluster::prepare(&spec.broker_key("enableTopicMessageTypeCheck=false"));
     prepare(&mut cluster.brokers[0]);
     cluster.nodes_mut().for_each(Node::start);
     let broker = &cluster.brokers[0].address;

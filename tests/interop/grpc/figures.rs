@@ -73,7 +73,7 @@ struct Application {
 impl Application {
     fn start(driver: &Arc<Driver>, cluster: &Cluster) -> Application {
         let topic = driver.library.to_string();
-        cluster.create_topic_everywhere(&topic, QUEUES);
+        cluster.create_mixed_topic(&topic, QUEUES);
         let client = |kind| driver.client(kind, &cluster.broker_list(), &topic, &[("group", &topic)]).expect(kind);
         let (consumer, producer) = (client("push"), client("producer"));
         // The consumer has begun when it has this message, of a thread that does not exist.

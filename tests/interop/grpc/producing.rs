@@ -29,13 +29,13 @@ pub fn topic_without_a_type(case: &Case) {
     case.site.create_topic_with(&case.name, "");
     let producer = case.client("producer", &[]);
     producer.send("normal", &[]);
-    producer.send("ordered", &[("group", "customer")]);
+    producer.call("send", &[("body", "ordered"), ("group", "customer")]).expect_err("nobody would keep its order");
     producer.send("delayed", &[("due", &in_seconds(1).to_string())]);
     producer.send("transactional", &[("transaction", "commit")]);
     let consumer = case.client("simple", &[]);
-    let mut received = [(); 4].map(|()| take(&consumer).body);
+    let mut received = [(); 3].map(|()| take(&consumer).body);
     received.sort();
-    assert_eq!(received, ["delayed", "normal", "ordered", "transactional"]);
+    assert_eq!(received, ["delayed", "normal", "transactional"]);
 }
 
 /// A message group has one queue, although each SDK hashes it in its own way.

@@ -29,6 +29,15 @@ impl Cluster {
         });
     }
 
+    /// Creates a topic that takes message groups beside other messages.
+    #[track_caller]
+    pub fn create_mixed_topic(&self, topic: &str, queues: i32) {
+        let master = &self.brokers[self.wait_master()].address;
+        let create = format!("updateTopic -b {master} -t {topic} -r {queues} -w {queues} -a +message.type=MIXED");
+        wait_until("the master creates a topic", TIMEOUT, || self.mqadmin_line(&create).is_ok());
+        self.create_topic_everywhere(topic, queues);
+    }
+
     /// Creates a subscription group on the master. Baton's master answers when its set has the group (S13), RocketMQ's
     /// at once.
     #[track_caller]

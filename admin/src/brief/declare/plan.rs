@@ -2,6 +2,7 @@
 
 use super::file::{ClusterFile, User};
 use super::losses;
+use super::policy_size;
 use super::tables::{Cluster, Tables};
 use auth::{Change, Directory};
 use proto::body::{AclInfo, ON_EVERY_SET, TopicConfig, UserInfo};
@@ -150,6 +151,9 @@ impl Planner<'_> {
             return Err("a new user needs `passwordFile` or `passwordEnv`".to_owned());
         }
         let acl = as_brokers_keep_it(&wanted, user.acl()).map_err(|refused| refused.to_string())?;
+        if !self.cluster.summary.sets.is_empty() {
+            policy_size::check(self.tables.acls.get(name), acl.as_ref())?;
+        }
         let header = UserRequest { username: Some(name.clone()) };
         let change =
             |code, user: &UserInfo| Frame::request(code).with_header(&header).with_body(proto::json::to_vec(user));

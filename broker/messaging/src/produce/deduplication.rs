@@ -14,7 +14,7 @@ use crate::waiting::timers;
 use catalog::attributes;
 use node::clock::wall_ms;
 use proto::body::TopicConfig;
-use proto::forward::Repeat;
+use proto::forward::{LogPosition, Repeat};
 use proto::message::{Message, Record};
 use proto::properties;
 use proto::timer::RecallHandle;
@@ -69,10 +69,20 @@ impl Evidence {
         self.mark.is_some() || self.ids != Ids::SayNothing
     }
 
-    /// Whether an equal message is a copy, even if it has come just before on the same connection.
-    pub(super) fn is_proof(self) -> bool {
-        self.mark.is_some() || self.ids == Ids::Unique
+    /// Whether a relay repeats the send.
+    pub(super) fn is_marked(self) -> bool {
+        self.mark.is_some()
     }
+
+    /// Whether an equal message is a copy, even if it has come just before on the same connection.
+    pub(super) fn has_unique_ids(self) -> bool {
+        self.ids == Ids::Unique
+    }
+}
+
+/// Notes that a stored send is not answered with a success, so that its client may retry on the same connection.
+pub fn expect_retry(broker: &Broker, sender: SocketAddr, stored: LogPosition) {
+    broker.answered_repeats.lock().note_failure(sender, stored.begin..stored.end);
 }
 
 /// Whether `deduplicateSends` holds for this topic. Operators send the same message to a group's topics on purpose.

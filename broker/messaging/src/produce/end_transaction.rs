@@ -16,16 +16,20 @@ use crate::waiting::transactions::{self, Claim, committed, op_entry, producer_gr
 use ha::Ack;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
-use proto::message::{Message, Record, parse_offset_message_id};
+use proto::message::{Message, Record, parse_offset_message_id, sys_flag};
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 use proto::{Offset, properties};
 use std::time::Duration;
-use store::{LogSlice, StoreError};
+use store::{LogSlice, Store, StoreError};
 
 /// Longest wait until the half queue has a message.
 const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
 
+/// Messages with one id among which a committed one is looked for.
+const MAX_EQUAL_IDS: usize = 32;
+
 static FORGOTTEN: LogLimiter = LogLimiter::new();
+static CONTRADICTED: LogLimiter = LogLimiter::new();
 
 /// What a producer says about a transaction.
 #[derive(Clone)]
@@ -44,14 +48,15 @@ pub struct TransactionEnd {
 }
 
 /// How a producer ends a transaction.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum CommitOrRollback {
     Commit,
     Rollback,
 }
 
-/// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it is.
-/// So after [`OperationError::NotMaster`] the next master can repeat this.
+/// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it is:
+/// the same end succeeds again, and the other one is refused. So after [`OperationError::NotMaster`] the next master
+/// can repeat this.
 pub async fn end_transaction(broker: &Broker, request: &TransactionEnd) -> Result<(), OperationError> {
     if request.answers_check
         && let Some(mastership) = broker.mastership()
@@ -81,6 +86,9 @@ impl Mastership {
             Some(Claim::Ended) => {
                 // The request that has ended it may still wait for the slaves.
                 require_confirmed(broker, broker.log_confirmed().await)?;
+                if !open.until_end_is_read(half_offset).await {
+                    return Err(OperationError::Unavailable("another request ends this transaction; try again".into()));
+                }
                 return ended_before(broker, request, end);
             }
             Some(Claim::Moving) | None => return Err(unknown(broker)),
@@ -144,22 +152,56 @@ fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
 
 /// Answers the end of a transaction that is not open. A commit fails if a master may have closed it undecided.
 fn ended_before(broker: &Broker, request: &TransactionEnd, end: CommitOrRollback) -> Result<(), OperationError> {
-    let position = request.position;
-    if matches!(end, CommitOrRollback::Rollback) {
-        return Ok(());
-    }
+    use CommitOrRollback::{Commit, Rollback};
+    let (config, store) = (&broker.live(), &broker.store);
     // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
-    with_half(&broker.live(), broker.store.record_at(position), request, |_| Ok(()))?;
-    if !transactions::may_be_given_up(broker, position) {
-        return Ok(());
+    let recorded = with_half(config, store.record_at(request.position), request, |it| recorded_end(config, store, it))?;
+    let contradiction = match (end, recorded) {
+        (Commit, Some(Rollback) | None) if transactions::may_be_given_up(broker, request.position) => {
+            return Err(given_up(request));
+        }
+        (Commit, Some(Rollback)) => "the transaction was rolled back, so nobody gets its message: send it again",
+        (Rollback, Some(Commit)) => "the transaction was committed, so consumers get its message",
+        _ => return Ok(()),
+    };
+    // Java's producers do not read the response.
+    CONTRADICTED.log(|suppressed| {
+        let (group, id) = (&request.producer_group, &request.msg_id);
+        let advice = "let the checker answer UNKNOWN while the local transaction may still run";
+        tracing::warn!(group, id, contradiction, suppressed, advice, "refused the other end of an ended transaction");
+    });
+    Err(OperationError::IllegalOperation(contradiction.into()))
+}
+
+/// How a transaction has ended. An op entry does not say that, so this looks for the committed message. `None` if the
+/// index cannot tell.
+fn recorded_end(config: &Config, store: &Store, half: &Record<'_>) -> Result<Option<CommitOrRollback>, OperationError> {
+    let [topic, key] = [properties::REAL_TOPIC, properties::UNIQ_KEY].map(|it| properties::get(half.properties, it));
+    let Some((topic, key)) = topic.zip(key).filter(|_| config.message_index_enable) else { return Ok(None) };
+    let found = store.query(topic, key, MAX_EQUAL_IDS, usize::MAX, 0..=i64::MAX)?;
+    // A half message that was moved has had several places, and keeps its birth.
+    let is_commit = |it: Record<'_>| {
+        it.sys_flag & sys_flag::TRANSACTION_MASK == sys_flag::TRANSACTION_COMMIT
+            && (it.prepared_transaction_offset == half.physical_offset || it.born_timestamp == half.born_timestamp)
+    };
+    if found.messages.iter().any(|it| Record::decode(it).is_ok_and(is_commit)) {
+        return Ok(Some(CommitOrRollback::Commit));
     }
+    if let Some(why) = found.why_behind() {
+        return Err(OperationError::Busy(why));
+    }
+    let has_seen_all = !found.is_incomplete && found.messages.len() < MAX_EQUAL_IDS;
+    Ok(has_seen_all.then_some(CommitOrRollback::Rollback))
+}
+
+fn given_up(request: &TransactionEnd) -> OperationError {
     let advice = "if TRANS_CHECK_MAX_TIME_TOPIC has the message and consumers lack it, call resumeCheckHalfMessage";
     // Java's producers do not read the answer.
     FORGOTTEN.log(|suppressed| {
         let (group, id) = (&request.producer_group, &request.msg_id);
         tracing::warn!(group, id, suppressed, advice, "refused to commit a transaction that may have been given up");
     });
-    Err(OperationError::Failed(format!("the transaction has ended or was given up; {advice}")))
+    OperationError::Failed(format!("the transaction has ended or was given up; {advice}"))
 }
 
 /// Checks that the half queue has the message. The request may name a place inside another message, whose producer has

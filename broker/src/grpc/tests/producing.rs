@@ -6,7 +6,7 @@ use std::io::Read;
 
 #[tokio::test]
 async fn remoting_receives_a_batch_of_one_group_in_order_and_unpacked() {
-    let (broker, client) = start(|_| {}).await;
+    let (broker, client) = start_mixed(|_| {}).await;
     let group = group_of_queue(0, 4);
     let mut batch = ["a", "b"].map(|body| message(body, |it| it.message_group = Some(group.clone())));
     let mut packed = Vec::new();
@@ -127,5 +127,35 @@ async fn the_repeat_of_an_sdk_that_makes_new_ids_for_each_call_is_stored_once_wi
     }
     let other = connect_as(&broker, "JAVA", "5.2.2").await;
     assert!(is_stored(&other, "JAVA").await, "another producer has made the same id");
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn equal_messages_of_nodes_worker_threads_are_all_stored() {
+    let (broker, _) = start(|_| {}).await;
+    for (language, version, copies) in [("NODE_JS", "1.0.8", 2), ("JAVA", "5.2.2", 1)] {
+        for _ in 0..2 {
+            let worker = connect_as(&broker, language, version).await;
+            send(&worker, [message(language, |_| {})]).await;
+        }
+        broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
+        let found = broker.broker().store.query("T", language, 8, usize::MAX, 0..=i64::MAX).unwrap();
+        assert_eq!(found.messages.len(), copies, "{language}");
+    }
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn a_message_group_is_refused_where_consumers_would_get_it_in_any_order() {
+    let (broker, client) = start(|_| {}).await;
+    let request = v2::SendMessageRequest { messages: vec![in_queue(0, "created")] };
+    for attributes in ["", "+message.type=UNSPECIFIED"] {
+        create_topic(&broker, "T", attributes).await;
+        let refusal = status(&client, "SendMessage", &request).await;
+        assert_eq!(refusal.code(), Code::MessagePropertyConflictWithType);
+        assert!(refusal.message.contains("-t T -a +message.type=FIFO"), "{}", refusal.message);
+    }
+    create_topic(&broker, "T", "+message.type=FIFO").await;
+    assert_eq!(status(&client, "SendMessage", &request).await, Status::ok());
     broker.stop().await;
 }

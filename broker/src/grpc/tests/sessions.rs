@@ -6,7 +6,7 @@ const INVISIBLE_MS: i64 = 2_000;
 
 /// A broker whose group `G` is ordered, and has one message in queue 0.
 async fn with_ordered_message() -> (Fixture, Client) {
-    let (broker, client) = start(|config| config.default_invisible_time_mills = INVISIBLE_MS as u64).await;
+    let (broker, client) = start_mixed(|config| config.default_invisible_time_mills = INVISIBLE_MS as u64).await;
     create_ordered_group(&broker).await;
     send(&client, [in_queue(0, "first")]).await;
     (broker, client)
@@ -62,7 +62,7 @@ async fn a_client_that_has_terminated_closes_its_stream_itself() {
 
 #[tokio::test]
 async fn a_shared_connection_brings_as_many_clients_as_its_address_may_have() {
-    let (broker, mut shared) = start(|_| {}).await;
+    let (broker, mut shared) = start_mixed(|_| {}).await;
     let mut codes = Vec::new();
     for number in 0..=100 {
         shared.headers.insert(proto::grpc::CLIENT_ID, number.into());
@@ -74,7 +74,7 @@ async fn a_shared_connection_brings_as_many_clients_as_its_address_may_have() {
 
 #[tokio::test]
 async fn what_a_client_has_acknowledged_elsewhere_does_not_count_as_held() {
-    let (broker, client) = start(|_| {}).await;
+    let (broker, client) = start_mixed(|_| {}).await;
     // This session sees neither these acknowledgements nor those at another replica.
     let elsewhere = connect(&broker, "other").await;
     let request = v2::ReceiveMessageRequest { auto_renew: true, ..from("T") };
@@ -124,7 +124,7 @@ async fn a_repeated_receive_gets_the_lost_batch_whatever_else_is_waiting() {
 
 #[tokio::test]
 async fn an_unordered_message_whose_answer_was_lost_comes_again_as_the_first_attempt() {
-    let (broker, client) = start(|config| config.default_invisible_time_mills = 600_000).await;
+    let (broker, client) = start_mixed(|config| config.default_invisible_time_mills = 600_000).await;
     send(&client, [message("a", |_| {})]).await;
     for _ in 0..2 {
         assert_eq!(system(&receive_one(&client, &pushed(-1, "lost")).await).delivery_attempt(), 1);
@@ -135,7 +135,7 @@ async fn an_unordered_message_whose_answer_was_lost_comes_again_as_the_first_att
 /// One of the two waiting receives stands for one that the client has given up.
 #[tokio::test]
 async fn a_waiting_receive_does_not_take_over_the_batch_of_one_with_the_same_attempt_id() {
-    let (broker, client) = start(|_| {}).await;
+    let (broker, client) = start_mixed(|_| {}).await;
     create_ordered_group(&broker).await;
     // So long that each receive needs a second pop.
     let request = briefly(pushed(0, "same"), 4_000);

@@ -72,7 +72,7 @@ async fn a_client_hears_that_another_has_taken_its_lite_topic() {
 
 #[tokio::test]
 async fn a_push_consumer_that_began_without_order_gets_one_ordered_message_at_a_time() {
-    let (broker, client) = start(|_| {}).await;
+    let (broker, client) = start_mixed(|_| {}).await;
     let mut stream = open_telemetry(&client, consumer_of("T")).await;
     next_command(&mut stream).await;
     create_group(&broker, SubscriptionGroupConfig { consume_message_orderly: true, ..Default::default() }).await;

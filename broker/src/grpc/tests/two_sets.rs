@@ -169,7 +169,7 @@ async fn a_set_from_which_the_topic_was_deleted_keeps_no_groups() {
 
 #[tokio::test]
 async fn a_pop_that_outlives_its_receive_gives_its_message_back_uncounted() {
-    let (_site, a, b) = Site::start("", |_| {}).await;
+    let (_site, a, b) = Site::start(MIXED, |_| {}).await;
     let settings = SubscriptionGroupConfig { consume_message_orderly: true, retry_max_times: 0, ..Default::default() };
     create_group(&b, settings).await;
     let leaving = connect(&a, "leaving").await;
@@ -192,7 +192,7 @@ async fn a_pop_that_outlives_its_receive_gives_its_message_back_uncounted() {
 
 #[tokio::test]
 async fn a_client_that_moves_to_another_broker_keeps_its_messages() {
-    let (_site, a, b) = Site::start("", |config| config.default_invisible_time_mills = 2_000).await;
+    let (_site, a, b) = Site::start(MIXED, |config| config.default_invisible_time_mills = 2_000).await;
     create_ordered_group(&a).await;
     let before = connect(&a, "one").await;
     send(&before, [in_queue_of_eight(0)]).await;

@@ -231,7 +231,11 @@ async fn two_sets(consumers: &[Frame]) -> (Fixture, Fixture) {
 
 /// The bodies that a group pops which wants the last offset.
 async fn pop(broker: &Fixture, group: &str) -> Vec<String> {
-    let (consumer_group, topic, init_mode) = (group.into(), "T".into(), proto::pop::INIT_MODE_MAX);
+    pop_with(broker, group, proto::pop::INIT_MODE_MAX).await
+}
+
+async fn pop_with(broker: &Fixture, group: &str, init_mode: i32) -> Vec<String> {
+    let (consumer_group, topic) = (group.into(), "T".into());
     let pop = PopMessageRequest { consumer_group, topic, init_mode, max_msg_nums: 32, ..Default::default() };
     bodies(&broker.ask(request::POP_MESSAGE, &PopMessageRequest { invisible_time: 600_000, ..pop }).await)
 }
@@ -272,5 +276,15 @@ async fn a_consumer_that_connects_again_gets_what_came_since_its_first_connectio
     tokio::time::sleep(LONG_AGO).await;
     assert_eq!(broker.call(heartbeat("last", LAST)).await.code, response::SUCCESS);
     assert_eq!(first_offset(&broker, "last").await, 1);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pop_with_an_unknown_init_mode_replays_no_history() {
+    let broker = Fixture::start_with(|it| it.init_pop_offset_by_check_msg_in_mem = false).await;
+    assert_eq!(broker.send("T", 0, "history").await.code, response::SUCCESS);
+    tokio::time::sleep(LONG_AGO).await;
+    assert_eq!(pop_with(&broker, "first", proto::pop::INIT_MODE_MIN).await, ["history"]);
+    assert_eq!(pop_with(&broker, "unknown", 2).await, [""; 0]);
     broker.stop().await;
 }

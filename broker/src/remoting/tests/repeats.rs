@@ -4,6 +4,7 @@ use super::pipelines::in_one_write;
 use super::transactions::{consumed, end, prepare, prepared};
 use super::*;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
+use tokio::io::AsyncWriteExt;
 
 const KEY: &str = "UNIQ_KEY\u{1}k\u{2}";
 
@@ -157,5 +158,38 @@ async fn without_a_setting_only_a_repeat_that_names_its_ids_unique_is_stored_onc
     let broker = Fixture::start_on(broker.stop().await, |_| {}).await;
     assert_eq!([stored(&broker, marked()).await, stored(&broker, marked()).await], [first.clone(), first]);
     assert_eq!(stored(&broker, send("T", 0, "a", KEY)).await.queue_offset, 1);
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn a_connection_that_got_no_success_repeats_its_send() {
+    let broker = Fixture::start_with(|config| {
+        (config.deduplicate_sends, config.broker_role) = (true, messaging::config::BrokerRole::SyncMaster);
+        (config.in_sync_replicas, config.ha_trusted_addresses) = (Some(2), "127.0.0.1".to_owned());
+    })
+    .await;
+    let info: ExchangeHaInfo = broker.call(Frame::request(request::EXCHANGE_BROKER_HA_INFO)).await.header().unwrap();
+    let mut slave = tokio::net::TcpStream::connect(info.master_ha_address.expect("one for slaves")).await.unwrap();
+    slave.write_i64(0).await.expect("its log's end");
+    broker.until(|status| !status.contains("\"slaves\":[]")).await;
+    let attempt = async || {
+        let answer = broker.call(send("T", 0, "a", KEY)).await;
+        (answer.code, answer.ext["queueOffset"].to_owned())
+    };
+    assert_eq!(attempt().await, (response::FLUSH_SLAVE_TIMEOUT, "0".into()));
+    let end = broker.broker().store.max_offset();
+    slave.write_i64(end).await.expect("acknowledged");
+    broker.until(|_| broker.broker().store.confirm_offset() == end).await;
+    assert_eq!(attempt().await, (response::SUCCESS, "0".into()));
+    broker.stop().await;
+}
+
+#[tokio::test]
+async fn attempts_with_unique_ids_in_one_read_are_stored_once() {
+    let broker = Fixture::start().await;
+    let marked = |body| send("T", 0, body, KEY).with_ext(proto::forward::UNIQUE_IDS, true);
+    stored(&broker, marked("a")).await;
+    let answers = in_one_write(&broker, ["b", "c", "b"].map(marked).into()).await;
+    assert_eq!(Vec::from_iter(answers.into_iter().map(|it| accepted(it).queue_offset)), [1, 2, 1]);
     broker.stop().await;
 }

@@ -127,13 +127,33 @@ async fn a_prepared_message_is_seen_when_it_is_committed_and_only_once() {
     let broker = start().await;
     let (first, second) = (prepare(&broker, "first", "").await, prepare(&broker, "second", "DELAY\u{1}3\u{2}").await);
     assert_eq!(end(&broker, &first, TRANSACTION_ROLLBACK).await.code, response::SUCCESS);
-    for how in [TRANSACTION_COMMIT, TRANSACTION_COMMIT, TRANSACTION_ROLLBACK] {
+    for how in [TRANSACTION_COMMIT, TRANSACTION_COMMIT] {
         assert_eq!(end(&broker, &second, how).await.code, response::SUCCESS);
     }
-    assert_eq!(end(&broker, &first, TRANSACTION_COMMIT).await.code, response::SUCCESS, "nothing comes of it");
     let plain = send("T", 1, "plain", "");
     assert_eq!(broker.call(plain).await.code, response::SUCCESS);
     assert_eq!(consumed(&broker, "T", 1, 2).await, ["second", "plain"]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_end_that_contradicts_the_recorded_one_is_refused_also_after_a_restart() {
+    let mut broker = start().await;
+    let (undone, done) = (prepare(&broker, "undone", "").await, prepare(&broker, "done", "").await);
+    for _ in 0..2 {
+        for (transaction, first, other, said) in [
+            (&undone, TRANSACTION_ROLLBACK, TRANSACTION_COMMIT, "was rolled back"),
+            (&done, TRANSACTION_COMMIT, TRANSACTION_ROLLBACK, "was committed"),
+        ] {
+            assert_eq!(end(&broker, transaction, first).await.code, response::SUCCESS);
+            let refusal = end(&broker, transaction, other).await;
+            assert_eq!(refusal.code, response::ILLEGAL_OPERATION);
+            assert!(refusal.remark.is_some_and(|it| it.contains(said)));
+        }
+        broker = start_on(broker.stop().await).await;
+    }
+    assert_eq!(broker.call(send("T", 1, "plain", "")).await.code, response::SUCCESS);
+    assert_eq!(consumed(&broker, "T", 1, 2).await, ["done", "plain"]);
     broker.stop().await;
 }
 

@@ -1,24 +1,47 @@
-//! Which connections have got the answer to a repeat.
+//! Which connections know that a message is stored.
 
 use proto::Offset;
 use proto::message::Record;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::Range;
 
-const MOST_ANSWERED: usize = 65_536;
+/// Of each table. The entries of the oldest messages go first.
+const MAX_ENTRIES: usize = 65_536;
 
-/// By a first copy's place in the log: the connection whose repeat has got its answer last.
 #[derive(Debug, Default)]
-pub(crate) struct AnsweredRepeats(BTreeMap<Offset, SocketAddr>);
+pub(crate) struct AnsweredRepeats {
+    /// By a first copy's place in the log: the connection whose retry was answered last.
+    answered: BTreeMap<Offset, SocketAddr>,
+    /// Stored sends that were not answered with a success: by beginning and connection, where each ends.
+    failed: BTreeMap<(Offset, SocketAddr), Offset>,
+}
 
 impl AnsweredRepeats {
-    /// Whether a send from `sender` repeats `first`. A client repeats only what it has no answer to. So a connection
-    /// that has got the answer, or still waits for it in time, sends a new message.
+    /// Whether a send from `sender` repeats `first`. A client retries until it has a success. So a connection that has
+    /// got one, or still waits for the response in time, sends a new message.
     pub(super) fn takes_for_repeat(&mut self, first: &Record<'_>, sender: SocketAddr, is_overdue: bool) -> bool {
-        let has_answer = first.born_host == sender || self.0.insert(first.physical_offset, sender) == Some(sender);
-        if self.0.len() > MOST_ANSWERED {
-            self.0.pop_first();
+        let was_sent = first.born_host == sender || self.answered.insert(first.physical_offset, sender) == Some(sender);
+        if self.answered.len() > MAX_ENTRIES {
+            self.answered.pop_first();
         }
+        let has_answer = !self.take_failure(first, sender) && was_sent;
         !has_answer || is_overdue
+    }
+
+    pub(super) fn note_failure(&mut self, sender: SocketAddr, stored: Range<Offset>) {
+        if !stored.is_empty() {
+            self.failed.insert((stored.start, sender), stored.end);
+        }
+        if self.failed.len() > MAX_ENTRIES {
+            self.failed.pop_first();
+        }
+    }
+
+    /// The later messages of a batch keep the failure, because they are looked up next.
+    fn take_failure(&mut self, first: &Record<'_>, sender: SocketAddr) -> bool {
+        let Some(end) = self.failed.remove(&(first.physical_offset, sender)) else { return false };
+        self.note_failure(sender, first.physical_offset + first.size as Offset..end);
+        true
     }
 }

@@ -13,7 +13,7 @@ use proto::message::{Message, Record, offset_message_id};
 use proto::topic::{RETRY_PREFIX, TRANS_HALF_TOPIC};
 use proto::{Epoch, Offset, properties};
 use std::sync::atomic::Ordering;
-use store::{Appended, LogSlice, PutError};
+use store::{Appended, Fingerprint, LogSlice, PutError};
 
 /// What a producer is told about its messages.
 pub struct Accepted {
@@ -99,7 +99,7 @@ fn store_together(
     };
     let (mut lookup, mut found) = (None, None);
     if sends.iter().any(|send| send.evidence.is_any()) {
-        if !is_single && sends.iter().any(|send| send.evidence.is_proof()) {
+        if !is_single && sends.iter().any(|send| send.evidence.is_marked()) {
             return Err(Failure::Differ);
         }
         // Ask this first: within one epoch the log of a master is not cut.
@@ -109,8 +109,9 @@ fn store_together(
         if let [send] = sends {
             let copies = first_copies(broker, &recent, messages, &fingerprints, send.evidence, send.encoded.has_queue);
             found = send.found(broker, epoch, &copies.map_err(Failure::Refused)?);
-        // Equal messages among these sends are all new, because their connection still waits for the first answer.
-        } else if messages.iter().zip(&fingerprints).any(|(it, key)| recent.copies(it, *key).next().is_some()) {
+        } else if messages.iter().zip(&fingerprints).any(|(it, key)| recent.copies(it, *key).next().is_some())
+            || repeat_each_other(sends, &fingerprints)
+        {
             return Err(Failure::Differ);
         }
         lookup = Some((recent, fingerprints));
@@ -147,6 +148,16 @@ fn store_together(
         })
     };
     Ok(sends.iter_mut().map(stored).collect())
+}
+
+/// Whether a send with unique ids begins like an earlier one of these. Without such ids equal messages are all new,
+/// because their connection still waits for the first response.
+fn repeat_each_other(sends: &[Ready], fingerprints: &[Fingerprint]) -> bool {
+    let firsts = sends.iter().scan(0, |next, send| Some(std::mem::replace(next, *next + send.encoded.count)));
+    let mut all = sends.iter().zip(firsts.clone()).filter(|(send, _)| send.evidence.has_unique_ids());
+    all.any(|(_, own)| {
+        firsts.clone().take_while(|it| *it < own).any(|it| fingerprints.get(it) == fingerprints.get(own))
+    })
 }
 
 impl Ready {

@@ -83,6 +83,20 @@ impl Transactions {
         self.claim_in_time(|open| open.claim(half_offset, ClaimedFor::End)).await
     }
 
+    /// Waits until the op entry of a transaction that another request has claimed is read. The queues then have its
+    /// committed message, if there is one. False if that request has failed, or takes too long.
+    pub(crate) async fn until_end_is_read(&self, half_offset: i64) -> bool {
+        let read = async {
+            loop {
+                if let Some(has_ended) = self.open.lock().has_recorded_end(half_offset) {
+                    return has_ended;
+                }
+                tokio::time::sleep(MOVING_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(LONGEST_READING, read).await.unwrap_or(false)
+    }
+
     /// As [`Transactions::claim_end`], for the copy that resumes a transaction that was given up.
     pub(crate) async fn claim_given_up(&self, half_offset: i64) -> Option<Claim> {
         self.claim_in_time(|open| open.claim_given_up(half_offset)).await

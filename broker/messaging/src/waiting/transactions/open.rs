@@ -347,6 +347,14 @@ impl OpenTransactions {
         }
     }
 
+    /// Whether an op entry that names the transaction was read. `None` while its end is claimed.
+    pub(super) fn has_recorded_end(&self, half_offset: i64) -> Option<bool> {
+        let present = self.present(half_offset);
+        let is_claimed = self.ending.contains(&present)
+            || self.open.get(&present).is_some_and(|it| it.claim == Some(ClaimedFor::End));
+        (!is_claimed).then(|| self.has_ended(half_offset))
+    }
+
     /// Like [`OpenTransactions::claim`], for the copy that resumes a transaction. It counts as ended unless it is given
     /// up.
     pub(super) fn claim_given_up(&mut self, half_offset: i64) -> Claim {
