@@ -21,6 +21,7 @@ mod export;
 pub(crate) mod find_message;
 mod group_differences;
 mod group_settings;
+mod group_topics;
 mod groups;
 mod history;
 mod known_groups;

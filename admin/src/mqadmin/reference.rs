@@ -37,7 +37,8 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
   It begins at 0 only if its old messages had left the commit log before.
 - `createUser` and `updateUser` read the password from `--passwordFile FILE`, or with `-` from the standard input. One
   line end and a byte order mark are no part of it. Other users of the host can see a password in `-p`.
-- `createUser --allow Topic:orders,Group:billing` also gives the user `Pub` and `Sub` on these resources.
+- `createUser --allow Topic:orders,Group:billing` also gives the user `Pub` and `Sub` on these resources. From then on
+  each of these groups is owed the messages of each of these topics.
 - Each option that takes a time takes `now`, a time ago such as `-1h` or `-2d12h`, RFC 3339 such as
   `2027-01-04T09:30:00Z`, `'2027-01-04 09:30'`, RocketMQ's `2027-01-04#09:30:00:000`, and milliseconds since 1970. So
   does `mqbroker restore --until`. Without a zone it is this host's time, and UTC for `--at`.

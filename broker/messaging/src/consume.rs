@@ -28,7 +28,7 @@ pub use assignment::{Strategy, to_pop, to_pull};
 pub use group_facts::GroupFacts;
 pub use lite_topics::{BOUND_TO, LiteClient};
 pub use long_polling::LongPolling;
-pub use new_groups::{begin_in_missing_topics, first_since_creation};
+pub use new_groups::{begin_in_missing_topics, first_since_creation, owed};
 pub use offsets::{CommittedBy, query_offset, update_offset};
 pub use pop::lite::{check_bound, subscribe_lite, wake_lite_pops};
 pub use pop::peek::{count_waiting, notification, peek};

@@ -3,7 +3,7 @@
 
 use crate::wire::{Handled, HandledNow, json, later, refusal, refuse, success};
 use catalog::attributes::{HOUR_MS, reserved_ms};
-use messaging::consume::is_reader;
+use messaging::consume::{is_reader, owed};
 use messaging::{Broker, Mastership};
 use proto::body::{Backlog, BacklogKind, BacklogPart};
 use proto::code::response;
@@ -46,6 +46,12 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
     for (topic, group) in offsets.keys().filter_map(|key| split_key(key)).filter(|it| reads(it.1)) {
         readers.entry(topic).or_default().push(group);
     }
+    let owed = owed(broker, &settings);
+    owed.keys().for_each(|(topic, group)| readers.entry(topic).or_default().push(group));
+    let offsets_of = |group: &str, topic: &str| {
+        let declared = owed.get(&(topic.to_owned(), group.to_owned()));
+        declared.cloned().unwrap_or_else(|| broker.catalog.offsets_of(group, topic))
+    };
     let mut parts = Vec::new();
     for topic in broker.queues.topics("").iter().filter(|topic| !is_system_topic(topic)) {
         let queues = broker.queues.ids(topic);
@@ -68,7 +74,7 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
             }
             Some(groups) => parts.extend(groups.iter().map(|group| BacklogPart {
                 group: (*group).to_owned(),
-                ..part(BacklogKind::Lag, topic, behind(&broker.catalog.offsets_of(group, topic)))
+                ..part(BacklogKind::Lag, topic, behind(&offsets_of(group, topic)))
             })),
         }
     }

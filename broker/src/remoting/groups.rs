@@ -11,9 +11,11 @@ use super::topics::{
 use super::work::declared;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
 use catalog::attributes::check_group;
+use catalog::groups::declared_topics;
 use catalog::{Change, Settings};
-use messaging::settings::existing_group;
+use messaging::settings::{Declaring, existing_group};
 use messaging::{Broker, group_missing};
+use node::clock::wall_ms;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
 use proto::code::response;
 use proto::header::{
@@ -22,9 +24,9 @@ use proto::header::{
 };
 use proto::light_queue::parent;
 use proto::remoting::{Frame, MAX_FRAME};
-use proto::topic::{is_system_group, retry_topic, validate_group};
+use proto::topic::{is_system_group, retry_topic, validate_group, validate_topic};
 use serde::Deserialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Most bytes of a group with its subscriptions and retry policies. Each slave copies all groups at once.
@@ -48,7 +50,11 @@ fn change(settings: &Settings, group: SubscriptionGroupConfig) -> Result<Change,
     let attributes = changed(settings, current, &group.attributes)?;
     check_attributes(&attributes)?;
     check_group(&attributes, current).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
-    let group = SubscriptionGroupConfig { attributes, ..group };
+    for topic in group.topics.iter().flat_map(BTreeMap::keys) {
+        validate_topic(topic).map_err(|error| refuse(response::INVALID_PARAMETER, format!("its topics: {error}")))?;
+    }
+    let topics = declared_topics(settings.groups.get(&group.group_name).map(Arc::as_ref), group.topics, wall_ms());
+    let group = SubscriptionGroupConfig { attributes, topics, ..group };
     let size = proto::json::to_vec(&group).len();
     if size > LARGEST_GROUP {
         return Err(refuse(
@@ -97,6 +103,21 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
         }
         keep_offsets(&broker).await.map(|()| success())
     })
+}
+
+/// Ends the declaration of a group for a topic, if there is one.
+pub(super) async fn undeclare(broker: &Arc<Broker>, group: &str, topic: &str) -> Result<(), Frame> {
+    let without_topic = |settings: &Settings| {
+        let mut group = SubscriptionGroupConfig::clone(settings.groups.get(group)?);
+        group.topics.as_mut()?.remove(topic)?;
+        group.topics.take_if(|topics| topics.is_empty());
+        Some(Change::PutGroup(group))
+    };
+    if without_topic(&broker.catalog.settings()).is_none() {
+        return Ok(());
+    }
+    let decide = |settings: &Settings| Ok(Declaring::Changes(Vec::from_iter(without_topic(settings)), None));
+    broker.declare(decide).await.map_err(refusal)?
 }
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {

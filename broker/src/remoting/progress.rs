@@ -343,6 +343,7 @@ pub(super) fn delete_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let broker = broker.clone();
     later(async move {
         broker.hold_unread(&group, [topic.clone()].into()).await.map_err(refusal)?;
+        super::groups::undeclare(&broker, &group, &topic).await?;
         let deleting = broker.clone();
         long_work(&broker, LongWork::Offsets, move || {
             deleting.delete_offsets(&group, &topic);

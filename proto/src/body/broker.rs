@@ -75,6 +75,10 @@ pub struct SubscriptionGroupConfig {
     pub retry_queue_nums: i32,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscription_data_set: Option<serde_json::Value>,
+    /// Baton: the topics whose messages the group is owed before it has read them, each with the time from which on, in
+    /// ms since 1970. A request without this field keeps them, and the broker sets the times. RocketMQ ignores it.
+    #[serde(rename = "batonTopics", skip_serializing_if = "Option::is_none")]
+    pub topics: Option<BTreeMap<String, i64>>,
     pub which_broker_when_consume_slowly: BrokerId,
 }
 
@@ -97,6 +101,7 @@ impl Default for SubscriptionGroupConfig {
             retry_max_times: 16,
             retry_queue_nums: 1,
             subscription_data_set: None,
+            topics: None,
             which_broker_when_consume_slowly: BrokerId(1),
         }
     }

@@ -77,6 +77,19 @@ fn a_file_is_applied_once_exported_and_pruned() {
 }
 
 #[test]
+fn a_group_stays_declared_for_its_topics_until_the_file_says_otherwise() {
+    let sets = Sets::start(2);
+    let is_declared = || sets.baton(&["export"]).unwrap().matches("- orders").count() == 1;
+    let declared = FILE.replace("retryMaxTimes: 3", "retryMaxTimes: 3\n    topics: [orders]");
+    sets.apply(&declared, &[]).unwrap();
+    for file in [&declared, FILE] {
+        assert!(sets.apply(file, &[]).unwrap().ends_with("matches the file\n") && is_declared(), "{file}");
+    }
+    sets.apply(&declared.replace("[orders]", "[]"), &[]).unwrap();
+    assert!(!is_declared());
+}
+
+#[test]
 fn a_wrong_file_changes_nothing_and_names_its_line() {
     let sets = Sets::start(2);
     let policy = |number| format!("      - {{resource: 'Topic:orders-{number}', actions: [Pub]}}\n");

@@ -51,6 +51,7 @@ fn group(config: &SubscriptionGroupConfig) -> Group {
     let (config, usual) = (config.clone(), SubscriptionGroupConfig::default());
     Group {
         name: config.group_name,
+        topics: config.topics.map(|topics| topics.into_keys().collect()),
         consume_message_orderly: unless(config.consume_message_orderly, usual.consume_message_orderly),
         consume_enable: unless(config.consume_enable, usual.consume_enable),
         consume_broadcast_enable: unless(config.consume_broadcast_enable, usual.consume_broadcast_enable),

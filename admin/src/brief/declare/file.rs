@@ -64,6 +64,9 @@ pub(super) struct Queues {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Group {
     pub name: String,
+    /// Baton's own key: the topics whose messages the group is owed. Without it the group keeps the present ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topics: Option<BTreeSet<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consume_message_orderly: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -198,8 +201,16 @@ impl Group {
             retry_max_times: self.retry_max_times.unwrap_or(usual.retry_max_times),
             group_retry_policy: self.group_retry_policy.clone().unwrap_or_default(),
             attributes: self.attributes.clone(),
+            topics: self.declared_topics(present.and_then(|it| it.topics.as_ref())),
             ..present.cloned().unwrap_or(usual)
         }
+    }
+
+    /// The broker sets the time of a new one. An empty list has to be sent to remove the last one.
+    fn declared_topics(&self, present: Option<&BTreeMap<String, i64>>) -> Option<BTreeMap<String, i64>> {
+        let Some(wanted) = &self.topics else { return present.cloned() };
+        let since = |topic| present.and_then(|it| it.get(topic)).copied().unwrap_or(0);
+        (!wanted.is_empty() || present.is_some()).then(|| wanted.iter().map(|it| (it.clone(), since(it))).collect())
     }
 }
 

@@ -298,7 +298,8 @@ async fn delete_offset(context: &Context, given: &Given) -> anyhow::Result<()> {
     };
     let masters = Found::of(&sets, Replicas::Master);
     ensure!(
-        may_consume(context, &masters, group, topic).await?,
+        may_consume(context, &masters, group, topic).await?
+            || super::group_topics::is_declared(context, &masters, group, topic).await?,
         "nothing was deleted: group {group} does not consume topic {topic}; names are case-sensitive"
     );
     let header = DeleteOffsetsRequest { group: group.to_owned(), topic: topic.to_owned() };

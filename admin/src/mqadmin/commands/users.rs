@@ -1,7 +1,7 @@
 //! Users of brokers and their access control lists (RocketMQ's ACL 2.0).
 
 use super::user_differences::{Listed, differences};
-use super::{old_password, passwords};
+use super::{group_topics, old_password, passwords};
 use crate::mqadmin::command::{Action, Command};
 use crate::mqadmin::options::{Given, Opt, refused};
 use crate::mqadmin::servers::{Outcome, Partly, Server, Servers};
@@ -46,7 +46,10 @@ async fn create_user(context: &Context, given: &Given) -> anyhow::Result<()> {
     let entry = PolicyEntryInfo { actions, decision: Some("Allow".to_owned()), ..PolicyEntryInfo::default() };
     let acl = acl(&format!("User:{}", given.required("u")), list(given, "allow"), &entry);
     let allowed = put_acl(context, given, request::AUTH_CREATE_ACL, acl, "create acl").await;
-    created.and(allowed.context("the user is there, but may lack its rights, so run this again"))
+    let declared = group_topics::declare(context, given, &list(given, "allow")).await;
+    created
+        .and(allowed.context("the user is there, but may lack its rights, so run this again"))
+        .and(declared.context("the user is there, but its groups may miss messages, so run this again"))
 }
 
 pub(super) const UPDATE: Command = Command {

@@ -62,6 +62,11 @@ impl GroupTable {
         self.groups.values().map(|it| &**it)
     }
 
+    /// The groups that are declared for a topic.
+    pub fn declared_for<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a str> {
+        self.iter().filter(move |group| declared_since(group, topic).is_some()).map(|group| &*group.group_name)
+    }
+
     pub fn count(&self) -> usize {
         self.groups.size()
     }
@@ -130,4 +135,22 @@ impl GroupTable {
 /// The settings that a group gets if its first use creates it.
 pub fn auto_created(name: &str) -> SubscriptionGroupConfig {
     SubscriptionGroupConfig { group_name: name.to_owned(), ..Default::default() }
+}
+
+/// The topics that a group is declared for after a request that names `wanted`. Those that it has keep their time.
+pub fn declared_topics(
+    present: Option<&SubscriptionGroupConfig>,
+    wanted: Option<BTreeMap<String, i64>>,
+    now_ms: i64,
+) -> Option<BTreeMap<String, i64>> {
+    let Some(mut wanted) = wanted else { return present?.topics.clone() };
+    for (topic, since) in &mut wanted {
+        *since = present.and_then(|group| declared_since(group, topic)).unwrap_or(now_ms);
+    }
+    Some(wanted).filter(|topics| !topics.is_empty())
+}
+
+/// Since when a group is declared for a topic, in ms since 1970.
+pub fn declared_since(group: &SubscriptionGroupConfig, topic: &str) -> Option<i64> {
+    group.topics.as_ref()?.get(topic).copied()
 }

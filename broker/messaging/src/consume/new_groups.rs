@@ -2,6 +2,7 @@
 //!
 //! A group that wants only new messages gets all since its creation, however late its first consumer comes. Once it has
 //! begun to read, it is an old group, and gets of a further topic what has come since shortly before it subscribed.
+//! Any group that is declared for a topic gets all since then, and these messages stay until it comes ([`owed`]).
 //!
 //! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets
 //! all its messages. The same holds for a further set, because the declaration says since when the group reads.
@@ -15,11 +16,12 @@ use crate::quotas::LongWork;
 use crate::waiting::pop::table::GroupQueue;
 use catalog::Settings;
 use catalog::declaration::Kind;
+use catalog::groups::declared_since;
 use node::clock::{monotonic_ms, wall_ms};
-use proto::body::{ConsumerData, SkipReason};
+use proto::body::{ConsumerData, SkipReason, SubscriptionGroupConfig};
 use proto::topic::{group_of, validate_topic};
 use proto::{Millis, light_queue};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How long before its first heartbeat a consumer may have missed a new topic or a new broker set of it. Clients look
@@ -120,6 +122,7 @@ fn wanted_since(broker: &Broker, group: &str, topic: &str, queues: i32) -> i64 {
     let outage = (0..queues).filter_map(last_before).max();
     let elsewhere = reads_elsewhere_since(broker, &broker.catalog.settings(), group, topic);
     let lately = outage.into_iter().chain(elsewhere).fold(subscribed, i64::min) - DISCOVERY.get() as i64;
+    let lately = declared(broker, group, topic).map_or(lately, |declared| declared.min(lately));
     match created(broker, group) {
         Some(created) => created.min(lately),
         // The topic was deleted and created again. The group may have read it, and has lost its offsets with it.
@@ -133,10 +136,37 @@ fn created(broker: &Broker, group: &str) -> Option<i64> {
     broker.catalog.settings().groups.get(group)?.begins_at
 }
 
-/// For a consumer that chooses its beginning itself: the first message of a queue since its group was created. `None`
-/// for an old group.
+/// Since when a group is declared for a topic.
+fn declared(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
+    declared_since(broker.catalog.settings().groups.get(group)?, topic)
+}
+
+/// For a consumer that chooses its beginning itself: the first message of a queue since its group was created, or was
+/// declared for the topic. `None` for another old group.
 pub fn first_since_creation(broker: &Broker, queue: &GroupQueue) -> Option<i64> {
-    created(broker, &queue.group).map(|at| broker.queues.get(&queue.topic, queue.queue_id).offset_not_after(at))
+    let since = created(broker, &queue.group).into_iter().chain(declared(broker, &queue.group, &queue.topic)).min()?;
+    Some(broker.queues.get(&queue.topic, queue.queue_id).offset_not_after(since))
+}
+
+/// Where groups begin in the topics for which they are declared, and have no offsets yet: by topic and group, then by
+/// queue. These are not committed, because a consumer that wants the first offset begins before them.
+pub fn owed(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), BTreeMap<i32, i64>> {
+    let mut owed = BTreeMap::new();
+    for SubscriptionGroupConfig { group_name: group, topics, .. } in settings.groups.iter() {
+        for (topic, since) in topics.iter().flatten() {
+            // A broadcasting group never gets offsets.
+            let broadcasts = || broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
+            if !broker.catalog.has_offsets(group, topic) && !broadcasts() {
+                let first = |id| {
+                    let queue = broker.queues.get(topic, id);
+                    (id, queue.offset_not_after(*since).max(queue.first()))
+                };
+                let offsets = broker.queues.ids(topic).into_iter().map(first).collect();
+                owed.insert((topic.clone(), group.clone()), offsets);
+            }
+        }
+    }
+    owed
 }
 
 /// Lets a consumer's group have all messages of the topics that it subscribes to before they exist. It may be away when

@@ -2,7 +2,8 @@
 //! a topic with a long `reserve.time`, and for what a command has freed lately. A message that a pack has keeps
 //! nothing.
 //!
-//! A group counts for the topics in which it has an offset, and for their retry topics. These keep nothing:
+//! A group counts for the topics in which it has an offset or for which it is declared, and for their retry topics.
+//! These keep nothing:
 //! - the groups of tools, and broadcasting groups, whose offsets only their consumers know;
 //! - a group in a topic that lets unread messages expire;
 //! - a group in a queue whose next message for it has expired already, until it reads there again. So a group that was
@@ -167,7 +168,7 @@ pub fn is_reader(broker: &Broker, settings: &Settings, group: &str) -> bool {
 
 /// The offsets by topic and group. A group has none in a retry topic before it has read the first retry.
 fn readers(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), BTreeMap<i32, i64>> {
-    let mut readers = BTreeMap::new();
+    let mut readers = super::owed(broker, settings);
     for (key, offsets) in broker.catalog.read(|progress| progress.offsets().all()) {
         let Some((topic, group)) = split_key(&key).filter(|it| is_reader(broker, settings, it.1)) else { continue };
         readers.insert((topic.to_owned(), group.to_owned()), offsets);

@@ -20,6 +20,7 @@ pub(super) struct Unread {
 pub(super) fn unread(broker: &Broker, topic: &str) -> Vec<Unread> {
     let settings = broker.catalog.settings();
     let mut groups = broker.catalog.groups_of(topic);
+    groups.extend(settings.groups.declared_for(topic).map(str::to_owned));
     groups.retain(|it| is_reader(broker, &settings, it));
     let of_queue = |queue_id| {
         let (min, end) = broker.queues.get(topic, queue_id).bounds()?;

@@ -288,3 +288,44 @@ async fn a_pop_with_an_unknown_init_mode_replays_no_history() {
     assert_eq!(pop_with(&broker, "unknown", 2).await, [""; 0]);
     broker.stop().await;
 }
+
+async fn declare(broker: &Fixture, group: &str, topic: &str) {
+    let topics = Some([(topic.to_owned(), 0)].into());
+    let group = SubscriptionGroupConfig { group_name: group.into(), topics, ..Default::default() };
+    let put = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(proto::json::to_vec(&group));
+    broker.succeed(put).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_group_gets_all_since_it_was_declared_for_a_topic() {
+    let broker = Fixture::start().await;
+    broker.create_group("old", 16).await;
+    make_old(&broker, "old").await;
+    broker.succeed(send("T", 0, "history", "")).await;
+    tokio::time::sleep(LONG_AGO).await;
+    for group in ["old", "first"] {
+        declare(&broker, group, "T").await;
+    }
+    broker.succeed(send("T", 0, "owed", "")).await;
+    tokio::time::sleep(LONG_AGO).await;
+    // Neither a later declaration nor a tool that knows nothing of it moves the beginning.
+    declare(&broker, "old", "T").await;
+    broker.create_group("old", 3).await;
+    broker.succeed(send("T", 0, "last", "")).await;
+    broker.succeed(heartbeat("old", LAST)).await;
+    broker.succeed(heartbeat("first", "CONSUME_FROM_FIRST_OFFSET")).await;
+    assert_eq!([first_offset(&broker, "old").await, first_offset(&broker, "first").await], [1, 0]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_stay_for_a_declared_group_until_an_operator_gives_them_up() {
+    let broker = Fixture::start_with(super::unread::expiring).await;
+    declare(&broker, "billing", "Orders").await;
+    broker.succeed(send("Orders", 0, "owed", "")).await;
+    assert!(broker.keeps_first_file().await);
+    let give_up = DeleteOffsetsRequest { group: "billing".into(), topic: "Orders".into() };
+    broker.succeed(Frame::request(request::BATON_DELETE_OFFSETS).with_header(&give_up)).await;
+    assert!(!broker.begins_at_0_after_cleaning().await);
+    broker.stop().await;
+}
