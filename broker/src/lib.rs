@@ -408,6 +408,7 @@ async fn run(
     listening.spawn(prepared(listener).serve(handler, Some(http), limits, inner.clone()));
     tasks.spawn(grpc.watch_isolation(inner.clone()));
     tasks.spawn(background::every_second(server.clone(), inner.clone()));
+    tasks.spawn(peers::other_sets::run(server.clone(), inner.clone()));
     tasks.spawn(trends::run(server.clone(), inner.clone()));
     tasks.spawn(retention::clean_up(broker.clone(), inner.clone()));
     tasks.spawn(repair::run(server.clone(), server.for_replicas(client.clone()), inner.clone()));

@@ -6,6 +6,7 @@ pub(crate) mod copies;
 pub(crate) mod long_answers;
 pub(crate) mod nameservers;
 pub(crate) mod other_brokers;
+pub(crate) mod other_sets;
 pub(crate) mod queue_tables;
 pub(crate) mod registration;
 pub(crate) mod repair;

@@ -95,8 +95,8 @@ fn one_command_makes_a_working_user_whose_password_is_printed_only_on_demand() {
     }
     wait_until("the user sends", TIMEOUT, || sends(&cluster, "hush-hush"));
     // Only a group that is owed the topic's messages can give them up.
-    succeeds(&cluster, ADMIN, "deleteOffset -g billing -t orders");
-    assert!(!run(&cluster, ADMIN, "deleteOffset -g billing -t orders").status.success());
+    succeeds(&cluster, ADMIN, "deleteConsumerOffset -g billing -t orders");
+    assert!(!run(&cluster, ADMIN, "deleteConsumerOffset -g billing -t orders").status.success());
     for line in [format!("getUser {shop}"), format!("listUser -c {CLUSTER_NAME} -o json")] {
         let [hidden, shown] = ["", " --showPassword"].map(|it| text(&run(&cluster, ADMIN, &format!("{line}{it}"))));
         assert!(hidden.contains("******") && !hidden.contains("hush-hush"), "{hidden}");

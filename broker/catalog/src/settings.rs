@@ -16,7 +16,7 @@ use auth::Directory;
 use deleted_topics::DeletedTopic;
 use groups::{GroupFact, GroupTable};
 use holds::Hold;
-use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SubscriptionGroupConfig, TopicConfig};
+use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SetState, SubscriptionGroupConfig, TopicConfig};
 use proto::topic::{group_of, is_system_topic};
 use proto::{Epoch, Offset};
 use std::sync::Arc;
@@ -86,6 +86,8 @@ pub enum Change {
     SetRequestMode(MessageRequestMode),
     /// Changes users or policies. A change that is refused has no effect, so check it before.
     Directory(auth::Change),
+    /// See [`TopicTable::other_sets`].
+    PutOtherSet(String, SetState),
     /// Puts entries into the copy of the declaration.
     Declare(Vec<Arc<Entry>>),
     /// Ends [`Declaration::is_detached`].
@@ -165,6 +167,7 @@ impl Settings {
             }
             Change::SetRequestMode(mode) => touched.modes = self.set_mode(mode),
             Change::Directory(change) => touched.directory = self.change_directory(&change),
+            Change::PutOtherSet(set, state) => touched.topics = self.topics.put_other_set(set, state, at),
             Change::Declare(entries) => touched.declaration = self.declaration.put(&entries, at),
             Change::Attach => touched.declaration = self.declaration.attach(at),
             Change::ForgetDeclaration => touched.declaration = self.declaration.forget(at),

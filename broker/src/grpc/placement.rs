@@ -1,8 +1,9 @@
 //! Chooses the broker set and the queue of a message. Pure.
 
-use crate::peers::topology::BrokerSet;
+use crate::peers::topology::{AwaySets, BrokerSet};
 use catalog::declaration::Declaration;
 use catalog::declaration::layout::{self, Layout};
+use std::collections::BTreeMap;
 
 /// Lets the master choose.
 const ANY_QUEUE: i32 = -1;
@@ -17,6 +18,22 @@ pub struct Place<'a> {
 pub fn of_group<'a>(sets: &'a [BrokerSet], key: &str) -> Option<Place<'a>> {
     let (set, queue_id) = layout::place(sets.iter().map(|set| (&*set.name, set.write_queues)), key)?;
     Some(Place { set, queue_id })
+}
+
+/// [`of_group`] while sets with fixed roles are down. Their message groups wait for them, and so do all others if it is
+/// not known which those are. The error is such a set.
+pub fn beside_away_sets<'a>(sets: &'a [BrokerSet], away: &'a AwaySets, key: &str) -> Result<Option<Place<'a>>, &'a str> {
+    if away.is_empty() {
+        return Ok(of_group(sets, key));
+    }
+    let mut queues: BTreeMap<&str, i32> = sets.iter().map(|set| (&*set.name, set.write_queues)).collect();
+    for (set, known) in away {
+        queues.insert(set, known.ok_or(&**set)?);
+    }
+    match layout::place(queues.iter().map(|(set, queues)| (*set, *queues)), key) {
+        Some((set, _)) if away.contains_key(set) => Err(set),
+        place => Ok(place.map(|(set, queue_id)| Place { set, queue_id })),
+    }
 }
 
 /// The layout that places a message group. `None` unless the topic is FIFO, and all its sets follow the declaration.

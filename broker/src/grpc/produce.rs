@@ -119,15 +119,17 @@ async fn append(
     loop {
         let settings = Arc::clone(&session.cluster.broker().catalog.settings());
         let layout = placement::layout_of(&settings.declaration, &sets, topic, key);
+        let away = session.cluster.server().topology.away_sets(session.cluster.broker(), topic);
         let place = match layout {
-            Some(layout) => layout.place(key).map(|(set, queue_id)| Place { set, queue_id }),
-            None => placement::of_group(&sets, key),
+            Some(layout) => Ok(layout.place(key).map(|(set, queue_id)| Place { set, queue_id })),
+            None => placement::beside_away_sets(&sets, &away, key),
         };
         // A set may be in the declaration a moment before it is in the route.
         let has_no_address = |place: Place<'_>| sets.iter().all(|set| set.name != place.set || set.replicas.is_empty());
         let refusal = match place {
-            Some(place) if has_no_address(place) => format!("broker set {} cannot be reached", place.set),
-            _ => match append_at(session, topic, Vec::from_iter(place), layout, messages, arrival).await {
+            Err(set) => unreachable_set(set),
+            Ok(Some(place)) if has_no_address(place) => unreachable_set(place.set),
+            Ok(place) => match append_at(session, topic, Vec::from_iter(place), layout, messages, arrival).await {
                 Err(refusal) if refusal.code() == Code::PreconditionFailed => refusal.message,
                 outcome => return outcome,
             },
@@ -138,6 +140,13 @@ async fn append(
         tokio::time::sleep(MOVE_PAUSE).await;
         sets = session.cluster.sets(topic).await?;
     }
+}
+
+fn unreachable_set(set: &str) -> String {
+    format!(
+        "broker set {set} cannot be reached, and message groups wait for it: start it, or if it is gone for good, run \
+         `mqadmin retireSet -b {set} --lost`"
+    )
 }
 
 /// Goes on to the next place if a set refuses the messages.

@@ -52,6 +52,7 @@ impl Peers for OtherBrokers {
                 |set: &BrokerSet| set.name != broker.config.broker_name && !declaration.has_joined(&set.name);
             match sets {
                 Ok(sets) if sets.iter().any(is_undeclared) => true,
+                _ if !self.topology.away_sets(broker, topic).is_empty() => true,
                 _ => !broker.has_declaration() && !self.topology.is_answered(topic),
             }
         })

@@ -1,13 +1,16 @@
 //! Which broker sets have a topic, and where their replicas are. Begin with [`Topology::sets`].
 //!
 //! The cluster's declaration says which sets there are. The nameservers add their addresses, and the sets that it does
-//! not cover. [`sets`] has the rule.
+//! not cover. [`sets`] has the rule. With fixed roles, [`away`] tells a set that is down from one without the topic.
 
+mod away;
 mod sets;
 
+pub use away::AwaySets;
 pub use sets::{BrokerSet, Sets};
 
 use super::nameservers::Nameservers;
+use away::Presence;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use messaging::Broker;
@@ -15,7 +18,7 @@ use node::clock::monotonic_ms;
 use node::remoting::Client;
 use parking_lot::Mutex;
 use proto::Millis;
-use proto::body::DataVersion;
+use proto::body::{DataVersion, SetState};
 use sets::Replicas;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,6 +51,7 @@ pub struct Topology {
 
 struct Route {
     routed: Vec<BrokerSet>,
+    presence: Presence,
     asked_at: Millis,
     is_answered: bool,
     /// With the versions of the declaration and of the own topics from which they were made.
@@ -89,6 +93,21 @@ impl Topology {
         self.routes.lock().get(topic).is_some_and(|route| route.is_answered)
     }
 
+    /// The sets with fixed roles that are down, and may have a topic. Ask [`Topology::sets`] first.
+    pub fn away_sets(&self, broker: &Broker, topic: &str) -> AwaySets {
+        let known = other_sets(broker);
+        if known.is_empty() {
+            return AwaySets::new();
+        }
+        self.routes.lock().get(topic).map(|route| route.presence.away(&known)).unwrap_or_default()
+    }
+
+    /// The sets of a cluster that a nameserver knows. Each registers a topic with the cluster's name.
+    pub async fn registered_sets(&self, nameservers: &[String], cluster: &str) -> BTreeSet<String> {
+        let route = self.nameservers.route(nameservers, cluster).await.ok().flatten();
+        route.into_iter().flat_map(|route| route.broker_datas).map(|set| set.broker_name).collect()
+    }
+
     /// The addresses of a set's replicas, also of those that have lately left.
     pub fn addresses(&self, set: &BrokerSet) -> BTreeSet<String> {
         self.replicas.lock().of(&set.name).chain(&set.replicas).cloned().collect()
@@ -120,10 +139,20 @@ impl Topology {
             return under_way.clone();
         }
         let (topology, name, nameservers) = (self.clone(), topic.to_owned(), broker.live().nameservers());
+        let (known, cluster) = (other_sets(broker), broker.config.broker_cluster_name.clone());
         let task = node::task::spawn(async move {
-            let answer = topology.nameservers.route(&nameservers, &name).await;
-            let is_answered = answer.is_ok();
-            topology.keep(&name, answer.ok().map(|route| route.map(sets::of_route).unwrap_or_default()));
+            let route = async || {
+                let answer = topology.nameservers.route(&nameservers, &name).await.ok()?;
+                Some(answer.map(sets::of_route).unwrap_or_default())
+            };
+            let (mut answer, mut registered) = (route().await, BTreeSet::new());
+            if answer.as_ref().is_some_and(|routed| known.iter().any(|set| routed.iter().all(|it| it.name != *set))) {
+                // In this order, so that a set which registers in between does not seem to lack the topic.
+                registered = topology.registered_sets(&nameservers, &cluster).await;
+                answer = route().await;
+            }
+            let is_answered = answer.is_some();
+            topology.keep(&name, answer, registered);
             topology.questions.lock().remove(&name);
             is_answered
         });
@@ -133,11 +162,13 @@ impl Topology {
     }
 
     /// Without an answer the last route stays.
-    fn keep(&self, topic: &str, answer: Option<Vec<BrokerSet>>) {
+    fn keep(&self, topic: &str, answer: Option<Vec<BrokerSet>>, registered: BTreeSet<String>) {
         let (mut routes, now) = (self.routes.lock(), monotonic_ms());
         self.replicas.lock().note(now, answer.as_deref().unwrap_or_default());
         let (last, is_answered) = (routes.remove(topic), answer.is_some());
-        let routed = answer.or(last.map(|route| route.routed)).unwrap_or_default();
+        let (last_routed, mut presence) = last.map(|route| (route.routed, route.presence)).unwrap_or_default();
+        answer.iter().for_each(|routed| presence.note(routed, &registered));
+        let routed = answer.unwrap_or(last_routed);
         // A client may ask for any name.
         if routes.len() >= MOST_TOPICS {
             routes.retain(|_, route| !route.routed.is_empty() && now < route.asked_at + OUTDATED);
@@ -145,6 +176,13 @@ impl Topology {
         if routes.len() >= MOST_TOPICS {
             routes.pop_first();
         }
-        routes.insert(topic.to_owned(), Route { routed, asked_at: now, is_answered, sets: None });
+        routes.insert(topic.to_owned(), Route { routed, presence, asked_at: now, is_answered, sets: None });
     }
+}
+
+/// The other sets with fixed roles that are not retired.
+fn other_sets(broker: &Broker) -> BTreeSet<String> {
+    let settings = broker.catalog.settings();
+    let known = settings.topics.other_sets().iter().filter(|(_, state)| **state != SetState::Retired);
+    if broker.config.has_controllers() { BTreeSet::new() } else { known.map(|(set, _)| set.clone()).collect() }
 }

@@ -3,7 +3,7 @@
 use super::topics::only_on_master;
 use super::work::declared;
 use crate::wire::{Handled, HandledNow, body, json, refuse, success};
-use catalog::Settings;
+use catalog::{Change, Settings};
 use messaging::Broker;
 use messaging::settings::Declaring;
 use proto::body::{DeclarationSummary, DeclareSetRequest, SetState};
@@ -19,7 +19,10 @@ pub(super) fn summary(broker: &Broker, _: &Frame) -> HandledNow {
 pub(super) fn set_state(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let DeclareSetRequest { broker_name: set, state } = body(command)?;
-    let decide = move |_: &Broker, Settings { declaration, .. }: &Settings| {
+    let decide = move |broker: &Broker, Settings { declaration, topics, .. }: &Settings| {
+        if !broker.config.has_controllers() && topics.other_sets().contains_key(&set) {
+            return Ok(Change::PutOtherSet(set.clone(), state).into());
+        }
         let why = match (declaration.state(&set), state) {
             (None, _) | (_, SetState::Joining) => "it has not joined this cluster",
             (Some(SetState::Joining), SetState::Serving | SetState::Retiring) => "it is still joining the cluster",

@@ -86,7 +86,7 @@ impl Fixture {
         Self::start_on(tempfile::tempdir().expect("temp dir"), change).await
     }
 
-    async fn start_on(root: tempfile::TempDir, change: impl FnOnce(&mut Config)) -> Fixture {
+    pub(crate) async fn start_on(root: tempfile::TempDir, change: impl FnOnce(&mut Config)) -> Fixture {
         let mut config = config(root.path());
         change(&mut config);
         // With access control the tests ask as the broker's peers do.

@@ -22,7 +22,7 @@ pub(super) async fn declare(context: &Context, given: &Given, resources: &[Strin
         };
         Servers::Masters.find(context, given).await?.each(put).await?.result()?;
         for topic in &topics {
-            let undo = format!("mqadmin deleteOffset -g {group} -t {topic}");
+            let undo = format!("mqadmin deleteConsumerOffset -g {group} -t {topic}");
             context.show(format!("group {group} is owed the messages of {topic}; if it never reads them: {undo}\n"))?;
         }
     }

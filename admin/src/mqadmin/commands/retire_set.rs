@@ -223,7 +223,15 @@ impl Keeper {
     async fn set(&self, context: &Context, given: &Given, state: SetState) -> anyhow::Result<()> {
         match self {
             Keeper::Declaration(cluster) => declare(context, cluster, given.required("b"), state).await,
-            Keeper::Replicas => configure(context, given, state).await,
+            Keeper::Replicas if given.has("l") => {
+                let name = given.required("b");
+                ensure!(tell_other_sets(context, name, state).await?, "no running broker set knows a set {name}");
+                Ok(())
+            }
+            Keeper::Replicas => {
+                configure(context, given, state).await?;
+                tell_other_sets(context, given.required("b"), state).await.map(drop)
+            }
         }
     }
 }
@@ -245,6 +253,18 @@ async fn declare(context: &Context, cluster: &str, set: &str, state: SetState) -
             answer => return answer.map(drop),
         }
     }
+}
+
+/// Each set with fixed roles remembers the others, and lets message groups wait for them. Returns whether any has known
+/// this set. A master that is missed names the cure when it refuses a message group.
+async fn tell_other_sets(context: &Context, set: &str, state: SetState) -> anyhow::Result<bool> {
+    let body = proto::json::to_vec(&DeclareSetRequest { broker_name: set.to_owned(), state });
+    let request = Frame::request(request::BATON_DECLARE_SET).with_body(body);
+    let (info, mut is_known) = (context.admin.cluster_info().await?, false);
+    for master in info.broker_addr_table.values().filter(|it| it.broker_name != set).flat_map(master_of) {
+        is_known |= context.admin.succeed(master, request.clone()).await.is_ok();
+    }
+    Ok(is_known)
 }
 
 fn is_final(error: &anyhow::Error) -> bool {

@@ -4,7 +4,7 @@ use super::Stamp;
 use super::deleted_topics::DeletedTopics;
 use super::delta::Puts;
 use super::holds::Holds;
-use proto::body::{DataVersion, TopicConfig};
+use proto::body::{DataVersion, DeclaredSets, SetState, TopicConfig};
 use proto::topic::{self, perm};
 use proto::{Epoch, Offset};
 use rpds::RedBlackTreeMapSync;
@@ -23,6 +23,7 @@ pub struct TopicTable {
     deleted_below: BTreeMap<String, Offset>,
     deleted: Arc<DeletedTopics>,
     holds: Arc<Holds>,
+    other_sets: Arc<DeclaredSets>,
 }
 
 /// A topic with the settings version that created it.
@@ -53,6 +54,9 @@ pub struct TopicFile {
     pub deleted: Arc<DeletedTopics>,
     #[serde(skip_serializing_if = "Holds::is_empty")]
     pub holds: Arc<Holds>,
+    /// See [`TopicTable::other_sets`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub other_sets: Arc<DeclaredSets>,
 }
 
 impl TopicTable {
@@ -61,10 +65,10 @@ impl TopicTable {
             config.topic_name.clone_from(&name);
             (Arc::from(name), Topic { config: Arc::new(config), created: 0 })
         };
-        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below, deleted, holds } =
+        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below, deleted, holds, other_sets } =
             file;
         let topics = topic_config_table.into_iter().map(entry).collect();
-        TopicTable { version, topics, being_deleted, deleted_below, deleted, holds }
+        TopicTable { version, topics, being_deleted, deleted_below, deleted, holds, other_sets }
     }
 
     pub fn to_file(&self) -> TopicFile {
@@ -75,6 +79,7 @@ impl TopicTable {
             deleted_below: self.deleted_below.clone(),
             deleted: self.deleted.clone(),
             holds: self.holds.clone(),
+            other_sets: self.other_sets.clone(),
         }
     }
 
@@ -166,6 +171,19 @@ impl TopicTable {
     /// False if `change` changes nothing.
     pub(super) fn change_holds(&mut self, at: Stamp, change: impl FnOnce(&mut Holds)) -> bool {
         change_part(&mut self.holds, &mut self.version, at, change)
+    }
+
+    /// With fixed roles: the other sets that the cluster has had. The nameservers forget a set that is down.
+    pub fn other_sets(&self) -> &Arc<DeclaredSets> {
+        &self.other_sets
+    }
+
+    pub(super) fn put_other_set(&mut self, set: String, state: SetState, at: Stamp) -> bool {
+        let has_changed = Arc::make_mut(&mut self.other_sets).insert(set, state) != Some(state);
+        if has_changed {
+            self.version = at.after(&self.version);
+        }
+        has_changed
     }
 
     pub fn is_being_deleted(&self, name: &str) -> bool {

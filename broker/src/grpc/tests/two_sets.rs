@@ -5,23 +5,28 @@ use node::listener::{Limits, Listener};
 use node::remoting::{Connection, Handler, Reply};
 use parking_lot::Mutex;
 use proto::BrokerId;
-use proto::body::{BrokerData, QueueData, TopicRouteData};
+use proto::body::{BrokerData, DeclareSetRequest, QueueData, SetState, TopicRouteData};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Routes the topic `T`.
+/// Routes the topic `T`, and the one that each set of the cluster has.
 #[derive(Default)]
 struct Nameserver {
     route: Mutex<TopicRouteData>,
+    of_cluster: Mutex<TopicRouteData>,
 }
 
 impl Handler for Nameserver {
     fn handle(&self, _: &Arc<Connection>, request: Frame) -> Reply {
-        let route = self.route.lock();
+        let route = match request.ext.get("topic") {
+            Some("T") => self.route.lock().clone(),
+            Some("DefaultCluster") => self.of_cluster.lock().clone(),
+            _ => TopicRouteData::default(),
+        };
         Reply::Now(match request.code {
-            request::GET_ROUTEINFO_BY_TOPIC if &request.ext["topic"] == "T" && !route.queue_datas.is_empty() => {
-                Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&*route))
+            request::GET_ROUTEINFO_BY_TOPIC if !route.queue_datas.is_empty() => {
+                Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&route))
             }
             request::GET_ROUTEINFO_BY_TOPIC => Frame::response(response::TOPIC_NOT_EXIST),
             _ => Frame::response(response::SUCCESS),
@@ -44,7 +49,7 @@ impl Site {
         tokio::spawn(listener.serve(site.nameserver.clone(), None, Limits::default(), CancellationToken::new()));
         let a = site.broker("broker-a", &change).await;
         let b = site.broker("broker-b", &change).await;
-        site.route(&[("broker-a", &a), ("broker-b", &b)], 4);
+        site.register(&[("broker-a", &a), ("broker-b", &b)]);
         for broker in [&a, &b] {
             create_topic(broker, "T", attributes).await;
         }
@@ -74,6 +79,12 @@ impl Site {
             route.queue_datas.push(QueueData { broker_name, ..queues });
         }
         *self.nameserver.route.lock() = route;
+    }
+
+    /// Only these sets are registered, and have the topic.
+    fn register(&self, sets: &[(&str, &Fixture)]) {
+        self.route(sets, 4);
+        *self.nameserver.of_cluster.lock() = self.nameserver.route.lock().clone();
     }
 }
 
@@ -165,6 +176,46 @@ async fn a_set_from_which_the_topic_was_deleted_keeps_no_groups() {
         }
     };
     tokio::time::timeout(DEADLINE, is_taken).await.expect("the group has moved");
+}
+
+async fn until_it_knows_the_other_set(broker: &Fixture) {
+    broker.until(|_| !broker.broker().catalog.settings().topics.other_sets().is_empty()).await;
+}
+
+#[tokio::test]
+async fn the_message_groups_of_a_set_that_restarts_wait_for_it() {
+    let (site, a, b) = Site::start("+message.type=FIFO", |_| {}).await;
+    until_it_knows_the_other_set(&a).await;
+    let client = connect(&a, "one").await;
+    send(&client, [in_queue_of_eight(5)]).await;
+    b.stop().await;
+    site.register(&[("broker-a", &a)]);
+    route(&client, &a.address).await;
+    send(&client, [in_queue_of_eight(1)]).await;
+    assert_ne!(try_send(&client, in_queue_of_eight(5)).await, Code::Ok);
+
+    // The next process has seen no route with both sets.
+    let a = Fixture::start_on(a.stop().await, |config| config.namesrv_addr = Some(site.address.clone())).await;
+    site.register(&[("broker-a", &a)]);
+    let (client, messages) = (connect(&a, "one").await, vec![in_queue_of_eight(5)]);
+    let refusal = status(&client, "SendMessage", &v2::SendMessageRequest { messages }).await.message;
+    assert!(refusal.contains("retireSet -b broker-b --lost"), "{refusal}");
+    let lost = DeclareSetRequest { broker_name: "broker-b".into(), state: SetState::Retired };
+    succeed(&a, Frame::request(request::BATON_DECLARE_SET).with_body(proto::json::to_vec(&lost))).await;
+    send(&client, [in_queue_of_eight(5)]).await;
+}
+
+#[tokio::test]
+async fn a_group_that_was_away_gets_all_of_a_new_set_while_the_old_one_is_down() {
+    let (site, a, b) = Site::start("", |config| config.init_pop_offset_by_check_msg_in_mem = false).await;
+    until_it_knows_the_other_set(&b).await;
+    a.stop().await;
+    site.register(&[("broker-b", &b)]);
+    assert_eq!(b.send("T", 0, "missed").await.code, response::SUCCESS);
+    // Longer than the time before its first call from which a group wants messages.
+    tokio::time::sleep(Duration::from_millis(150)).await;
+    let received = receive(&connect(&b, "one").await, &briefly(at("broker-b", from("T")), 2_000)).await;
+    assert_eq!(bodies(&received), ["missed"]);
 }
 
 #[tokio::test]

@@ -135,6 +135,7 @@ pub(super) async fn poll_java(
     let mut being_deleted = settings.topics.being_deleted().clone();
     being_deleted.retain(|name, _| !topics.topic_config_table.contains_key(name));
     let deleted_below = settings.topics.deleted_below().clone();
+    let other_sets = settings.topics.other_sets().clone();
     drop(settings);
     // A replica that has lost a table needs all of them.
     let is_lost = broker.catalog.is_lost();
@@ -143,7 +144,7 @@ pub(super) async fn poll_java(
     }
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
     let (deleted, holds) = (Arc::new(deleted), Arc::default());
-    let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted, holds };
+    let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted, holds, other_sets };
     let settings = SyncBody {
         topics: (!same_topics || is_lost).then_some(topics),
         groups: (!same_groups || is_lost).then_some(groups),
