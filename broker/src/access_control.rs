@@ -79,8 +79,7 @@ impl AccessControl {
             behind_proxy: ConnectionState::of(connection).relay.get().map(|_| connection.peer.ip()),
             topic_at: &topic_at,
             has_topic: &has_topic,
-            has_group: &|group| has_consumed(&broker.catalog, group),
-            reads_v1_retries: reads_v1_retries(&broker.config),
+            retry_owner: &|topic| catalog::retry_topics::owner(&broker.catalog.settings(), topic).map(str::to_owned),
         };
         self.check(&broker.catalog, &received).inspect_err(|refusal| {
             let (peer, code, why) = (connection.source, command.code, refusal.remark.as_deref().unwrap_or_default());
@@ -142,20 +141,6 @@ pub fn login(broker: &Arc<Broker>) -> Option<Login> {
         broker.catalog.settings().directory.user(name).is_some_and(|user| user.has_password(password))
     };
     has_users.then(|| Arc::new(is_user) as Login)
-}
-
-fn reads_v1_retries(config: &Config) -> bool {
-    !config.enable_retry_topic_v2 || config.retrieve_message_from_pop_retry_topic_v1
-}
-
-/// The group whose retry topic a pop of `topic` by `group` reads too, because both have the same name.
-pub fn group_with_same_retries(broker: &Broker, group: &str, topic: &str) -> Option<String> {
-    Some(format!("{group}_{topic}")).filter(|it| reads_v1_retries(&broker.config) && has_consumed(&broker.catalog, it))
-}
-
-/// A group without offsets does not count. Any producer can create one, and would lock out the group that pops.
-fn has_consumed(catalog: &Catalog, group: &str) -> bool {
-    catalog.settings().groups.get(group).is_some() && catalog.read(|progress| progress.offsets().has_group(group))
 }
 
 /// The topic of the stored message at this place, or the one that it waits for: half messages and delayed ones are in

@@ -46,5 +46,5 @@ pub use progress::snapshot::{ByQueue, OffsetFile, WITH_POPS};
 pub use progress::update::{Edit, Update};
 pub use progress::{Clamped, Progress, ReadFrom};
 pub use settings::{
-    Change, MOST_GROUPS, MOST_TOPICS, Settings, Stamp, attributes, deleted_topics, groups, holds, topics,
+    Change, MOST_GROUPS, MOST_TOPICS, Settings, Stamp, attributes, deleted_topics, groups, holds, retry_topics, topics,
 };

@@ -8,6 +8,7 @@ pub(crate) mod delta;
 pub mod groups;
 pub mod holds;
 pub(crate) mod owner;
+pub mod retry_topics;
 pub mod topics;
 
 use crate::declaration::{Declaration, Entry};

@@ -22,7 +22,11 @@ pub fn of_group<'a>(sets: &'a [BrokerSet], key: &str) -> Option<Place<'a>> {
 
 /// [`of_group`] while sets with fixed roles are down. Their message groups wait for them, and so do all others if it is
 /// not known which those are. The error is such a set.
-pub fn beside_away_sets<'a>(sets: &'a [BrokerSet], away: &'a AwaySets, key: &str) -> Result<Option<Place<'a>>, &'a str> {
+pub fn beside_away_sets<'a>(
+    sets: &'a [BrokerSet],
+    away: &'a AwaySets,
+    key: &str,
+) -> Result<Option<Place<'a>>, &'a str> {
     if away.is_empty() {
         return Ok(of_group(sets, key));
     }

@@ -12,9 +12,7 @@ use super::session::{Session, expression_type, tags};
 use super::settings::{LONGEST_POLL_MS, max_attempts};
 use super::status::internal;
 use super::{lite, renewal};
-use crate::access_control::group_with_same_retries;
 use crate::peers::topology::BrokerSet;
-use auth::Check;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use messaging::consume::{BOUND_TO, PollResult, PopRequest};
@@ -72,10 +70,7 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     let topic = topic_name(&queue.topic)?;
     let group = group_name(&request.group)?;
     let cluster = arrival.cluster();
-    let mut checks = vec![Check::subscribe(topic), Check::join(group)];
-    let other_group = group_with_same_retries(cluster.broker(), group, topic);
-    checks.extend(other_group.as_deref().map(Check::join));
-    let session = &arrival.admit(request::POP_MESSAGE, &checks).await?;
+    let session = &arrival.admit_consumer(request::POP_MESSAGE, topic, group).await?;
     if filter.expression.len() + request.attempt_id().len() > LONGEST_TEXT {
         return Err(Code::IllegalFilterExpression.because(format!("want at most {LONGEST_TEXT} bytes")));
     }

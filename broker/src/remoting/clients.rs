@@ -11,7 +11,7 @@ use catalog::{Change, groups, topics};
 use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
 use messaging::consume::{begin_in_missing_topics, check_expression_type};
 use messaging::filter::{SqlFilter, is_tag};
-use messaging::settings::may_create;
+use messaging::settings::{check_group_name, may_create};
 use messaging::{Broker, CreationKind};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
@@ -69,7 +69,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
         let mut clients = broker.clients.lock();
         for consumer in consumers(&data) {
             let Some(creates) = creates(broker, connection, consumer) else {
-                log_unknown_group(connection, &data.client_id, &consumer.group_name);
+                log_unknown_group(broker, connection, &data.client_id, &consumer.group_name);
                 continue;
             };
             // A gRPC consumer names its group before it has subscribed to anything.
@@ -160,9 +160,11 @@ fn sender(heartbeat: &[u8]) -> (String, String) {
     (text(&told, "clientID").unwrap_or_default(), groups)
 }
 
-fn log_unknown_group(connection: &Connection, client: &str, group: &str) {
+fn log_unknown_group(broker: &Broker, connection: &Connection, client: &str, group: &str) {
     let advice = "create the group with `mqadmin updateSubGroup`, or set `autoCreateSubscriptionGroup=true`";
     let advice = validate_group(group).map_or("rename it: 120 letters, digits or `%|_-` at most", |_| advice);
+    let is_taken = check_group_name(broker, group).is_err();
+    let advice = if is_taken { "rename it: its retry topic belongs to another group's pops" } else { advice };
     let (peer, group) = (connection.peer, beginning(group));
     REFUSED.log(|suppressed| {
         tracing::warn!(
@@ -180,6 +182,7 @@ fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) ->
     let retry_queues = match settings.groups.get(name) {
         Some(group) => group.retry_queue_nums,
         None if broker.live().auto_create_subscription_group && validate_group(name).is_ok() => {
+            check_group_name(broker, name).ok()?;
             may_create(broker, connection.source.ip(), CreationKind::Group, name).ok()?;
             let group = groups::auto_created(name);
             let queues = group.retry_queue_nums;

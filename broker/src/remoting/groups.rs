@@ -13,7 +13,7 @@ use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refus
 use catalog::attributes::check_group;
 use catalog::groups::declared_topics;
 use catalog::{Change, Settings};
-use messaging::settings::{Declaring, existing_group};
+use messaging::settings::{Declaring, check_group_name, existing_group};
 use messaging::{Broker, group_missing};
 use node::clock::wall_ms;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
@@ -37,16 +37,19 @@ const SHORTEST_ROW: usize = 110;
 pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let group: SubscriptionGroupConfig = body(command)?;
-    declared(broker, move |_, settings| Ok(change(settings, group.clone())?.into()), success())
+    declared(broker, move |broker, settings| Ok(change(broker, settings, group.clone())?.into()), success())
 }
 
-fn change(settings: &Settings, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
+fn change(broker: &Broker, settings: &Settings, group: SubscriptionGroupConfig) -> Result<Change, Frame> {
     validate_group(&group.group_name).map_err(|error| refuse(response::INVALID_PARAMETER, error.to_string()))?;
     if group.retry_queue_nums > MOST_QUEUES {
         let remark = format!("retryQueueNums is {}: want at most {MOST_QUEUES}", group.retry_queue_nums);
         return Err(refuse(response::INVALID_PARAMETER, remark));
     }
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
+    if current.is_none() {
+        check_group_name(broker, &group.group_name).map_err(refusal)?;
+    }
     let attributes = changed(settings, current, &group.attributes)?;
     check_attributes(&attributes)?;
     check_group(&attributes, current).map_err(|why| refuse(response::INVALID_PARAMETER, why))?;
@@ -75,8 +78,8 @@ struct GroupConfigList {
 pub(super) fn put_list(broker: &Arc<Broker>, command: &Frame) -> Handled {
     only_on_master(broker)?;
     let (list, wanted) = (body::<GroupConfigList>(command)?.group_config_list, unless_checked(command));
-    let decide = move |_: &Broker, settings: &Settings| {
-        wanted(changes_of_list(&list, |it| &it.group_name, |it| change(settings, it))?)
+    let decide = move |broker: &Broker, settings: &Settings| {
+        wanted(changes_of_list(&list, |it| &it.group_name, |it| change(broker, settings, it))?)
     };
     declared(broker, decide, success())
 }
@@ -240,6 +243,7 @@ pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<C
     if !broker.live().auto_create_subscription_group || validate_group(group).is_err() {
         return Err(refusal(group_missing(group)));
     }
+    check_group_name(broker, group).map_err(refusal)?;
     Ok(Some(Change::CreateGroup(catalog::groups::auto_created(group))))
 }
 

@@ -34,10 +34,8 @@ pub struct Received<'a> {
     pub topic_at: &'a dyn Fn(Offset) -> Option<String>,
     /// Whether this process has a topic.
     pub has_topic: &'a dyn Fn(&str) -> bool,
-    /// Whether a consumer group has consumed in this process.
-    pub has_group: &'a dyn Fn(&str) -> bool,
-    /// Whether pops read retry topics that are named with `_`.
-    pub reads_v1_retries: bool,
+    /// The group to which a retry topic belongs in this process, if any. Its name alone may not tell.
+    pub retry_owner: &'a dyn Fn(&str) -> Option<String>,
 }
 
 impl<'a> Received<'a> {
@@ -56,8 +54,7 @@ impl<'a> Received<'a> {
             behind_proxy: None,
             topic_at: &|_| None,
             has_topic: &|_| false,
-            has_group: &|_| false,
-            reads_v1_retries: false,
+            retry_owner: &|_| None,
         }
     }
 }
@@ -115,7 +112,7 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
     let mut needs = Needs {
         ext: &request.ext,
         has_topic: received.has_topic,
-        has_group: received.has_group,
+        retry_owner: received.retry_owner,
         cluster,
         checks: Vec::with_capacity(2),
     };
@@ -128,9 +125,6 @@ pub fn permissions_of<'a>(received: &Received<'a>, cluster: &'a str) -> Result<V
 
         PULL_MESSAGE | LITE_PULL_MESSAGE | POP_MESSAGE | POP_LITE_MESSAGE | PEEK_MESSAGE | NOTIFICATION => {
             needs.both("topic", "consumerGroup", SUB);
-            if matches!(request.code, POP_MESSAGE | PEEK_MESSAGE) && received.reads_v1_retries {
-                needs.shared_retries();
-            }
         }
         ACK_MESSAGE | CHANGE_MESSAGE_INVISIBLETIME => needs.receipt(),
         CONSUME_MESSAGE_DIRECTLY => {
@@ -289,7 +283,7 @@ fn popped_topic<'a>(name: &'a str, group: &str) -> Option<&'a str> {
 struct Needs<'a> {
     ext: &'a PackedFields,
     has_topic: &'a dyn Fn(&str) -> bool,
-    has_group: &'a dyn Fn(&str) -> bool,
+    retry_owner: &'a dyn Fn(&str) -> Option<String>,
     cluster: &'a str,
     checks: Vec<Check<'a>>,
 }
@@ -313,7 +307,8 @@ impl<'a> Needs<'a> {
             None => self.add(ResourceType::Topic, name, any_of),
             Some(group) => {
                 // Retry topics of pops add `+` and the topic.
-                let group = group.split('+').next().unwrap_or_default().to_owned();
+                let named = || group.split('+').next().unwrap_or_default().to_owned();
+                let group = (self.retry_owner)(&name).unwrap_or_else(named);
                 let any_of = if any_of == PUB { SUB } else { any_of };
                 self.add(ResourceType::Group, group.into(), any_of);
             }
@@ -341,20 +336,12 @@ impl<'a> Needs<'a> {
     }
 
     /// A topic that a group consumes. The retry topic of its pops may be named after the group, `_` and a topic. That
-    /// may also be another group's retry topic. So it is the group's own only if the topic exists, and no such group.
+    /// may also be another group's retry topic. So it is the group's own only if the topic exists, and no other owner.
     fn topic_of_group(&mut self, name: Cow<'a, str>, group: &str, any_of: &'static [Action]) {
-        let is_own = |popped: &&str| (self.has_topic)(popped) && !(self.has_group)(&format!("{group}_{popped}"));
+        let is_own = |popped: &&str| (self.has_topic)(popped) && (self.retry_owner)(&name).is_none_or(|it| it == group);
         match popped_topic(&name, group).filter(is_own) {
             Some(popped) => self.add(ResourceType::Topic, popped.to_owned().into(), any_of),
             None => self.topic_named(name, any_of),
-        }
-    }
-
-    /// A pop of topic `b` by group `a` also reads the retry topic of a group `a_b`, because it has the same name.
-    fn shared_retries(&mut self) {
-        let names = self.ext.get("consumerGroup").zip(self.ext.get("topic"));
-        if let Some(other) = names.map(|(group, topic)| format!("{group}_{topic}")).filter(|it| (self.has_group)(it)) {
-            self.add(ResourceType::Group, other.into(), SUB);
         }
     }
 
@@ -476,8 +463,9 @@ mod tests {
             from: [1, 2, 3, 4].into(),
             topic_at: &topic_at,
             has_topic: &|it| it == "T",
-            has_group: &|it| it == "h_T",
-            reads_v1_retries: true,
+            retry_owner: &|it| {
+                [("%RETRY%g_T", "g"), ("%RETRY%h_T", "h_T")].iter().find(|of| of.0 == it).map(|of| of.1.into())
+            },
         };
         match permissions_of(&received, "C") {
             Ok(checks) => checks.iter().map(check).collect::<Vec<_>>().join(", "),
@@ -520,7 +508,8 @@ mod tests {
             (&[PULL_MESSAGE], popped_again, "Topic:T Sub, Group:g Sub"),
             (&[PULL_MESSAGE], &[("topic", "%RETRY%g_b"), ("consumerGroup", "g")], "Group:g_b Sub, Group:g Sub"),
             (&[PULL_MESSAGE], &[("topic", "%RETRY%h_T"), ("consumerGroup", "h")], "Group:h_T Sub, Group:h Sub"),
-            (&[POP_MESSAGE], &[("topic", "T"), ("consumerGroup", "h")], "Topic:T Sub, Group:h Sub, Group:h_T Sub"),
+            (&[POP_MESSAGE], &[("topic", "T"), ("consumerGroup", "h")], "Topic:T Sub, Group:h Sub"),
+            (&[QUERY_MESSAGE, BATON_TRACE], popped_again, "Group:g Sub/Get"),
             (&[GET_ROUTEINFO_BY_TOPIC], popped_again, ""),
             (&[PULL_MESSAGE], &[("topic", "%RETRY%_T")], "Group:_T Sub"),
             (&[ACK_MESSAGE], &[("topic", "%RETRY%h_T"), ("consumerGroup", "g")], "Group:h_T Sub, Group:g Sub"),

@@ -31,7 +31,16 @@ pub(super) const CREATE: Command = Command {
         Opt::value("t", "userType", "the userType of user to create"),
         Opt::value("allow", "allow", "Baton: allow Pub and Sub on these resources, such as Topic:orders,Group:billing"),
     ],
-    action: Action::of(&[request::AUTH_CREATE_USER, request::AUTH_GET_ACL, request::AUTH_CREATE_ACL, request::GET_SUBSCRIPTIONGROUP_CONFIG, request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP], &create_user),
+    action: Action::of(
+        &[
+            request::AUTH_CREATE_USER,
+            request::AUTH_GET_ACL,
+            request::AUTH_CREATE_ACL,
+            request::GET_SUBSCRIPTIONGROUP_CONFIG,
+            request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
+        ],
+        &create_user,
+    ),
 };
 
 async fn create_user(context: &Context, given: &Given) -> anyhow::Result<()> {

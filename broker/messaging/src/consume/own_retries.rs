@@ -1,4 +1,5 @@
-//! Lets a group read only its own messages of a retry topic that it shares with another group.
+//! Lets a group read only its own messages of a retry topic that RocketMQ or an older release has let
+//! several groups share.
 
 use crate::waiting::pop::is_of_other_group;
 use proto::message::Record;

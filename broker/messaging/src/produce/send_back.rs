@@ -61,6 +61,10 @@ async fn store_again(broker: &Broker, request: &FailedMessage, least_queues: i32
     }
     let sys_flag = if request.is_unit { UNIT_SUBSCRIPTION } else { 0 };
     let retry = derived(retry_topic(&group.group_name), retry_queues, sys_flag);
+    // Another set may have created the group. A dead letter needs no retry topic.
+    if request.delay_level >= 0 {
+        crate::settings::check_group_name(broker, &group.group_name)?;
+    }
     ensure(broker, retry.clone()).await?;
     let packed = packed(broker, request).await?;
     let stored = || match &packed {

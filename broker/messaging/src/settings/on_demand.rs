@@ -4,12 +4,12 @@ use crate::broker::Broker;
 use crate::config::Config;
 use crate::error::OperationError;
 use crate::quotas::creations::{CreationKind, TooMany};
-use catalog::{Change, Settings, groups};
+use catalog::{Change, Settings, groups, retry_topics};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::body::SubscriptionGroupConfig;
 use proto::light_queue;
-use proto::topic::validate_group;
+use proto::topic::{retry_topic, validate_group};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -23,9 +23,21 @@ pub(crate) fn group_to_create(broker: &Broker, from: IpAddr, group: &str) -> Res
         return Ok(None);
     }
     validate_group(group).map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
+    check_group_name(broker, group)?;
     may_create(broker, from, CreationKind::Group, group)
         .map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
     Ok(Some(Change::CreateGroup(groups::auto_created(group))))
+}
+
+/// Refuses a group whose retry topic is for the pops of another group here. See [`retry_topics`].
+pub fn check_group_name(broker: &Broker, group: &str) -> Result<(), OperationError> {
+    let (settings, retry) = (broker.catalog.settings(), retry_topic(group));
+    let has_popped = |other: &&str| settings.groups.get(group).is_none() && broker.catalog.has_offsets(other, &retry);
+    let unrecorded = || retry_topics::popping_groups(&settings, &retry).find(has_popped);
+    let Some(owner) = retry_topics::recorded_owner(&settings, &retry).or_else(unrecorded) else { return Ok(()) };
+    Err(OperationError::GroupNotCreated(format!(
+        "the retry topic {retry} belongs to group {owner}: give group {group} another name"
+    )))
 }
 
 /// Whether a group may pull and commit without being created. An MQTT gateway has one for each device.

@@ -153,11 +153,11 @@ impl Broker {
 
 /// The names that a group's retry topic for `topic` may have, the one for new copies first.
 pub(crate) fn retry_topics(broker: &Broker, group: &str, topic: &str) -> Vec<String> {
-    let name = |version| proto::pop::retry_topic(group, topic, version);
+    let of_pops = |preferred| catalog::retry_topics::of_pops(&broker.catalog.settings(), group, topic, preferred);
     match (broker.config.enable_retry_topic_v2, broker.config.retrieve_message_from_pop_retry_topic_v1) {
-        (false, _) => vec![name(RetryVersion::V1)],
-        (true, false) => vec![name(RetryVersion::V2)],
-        (true, true) => vec![name(RetryVersion::V2), name(RetryVersion::V1)],
+        (false, _) => of_pops(RetryVersion::V1),
+        (true, false) => vec![proto::pop::retry_topic(group, topic, RetryVersion::V2)],
+        (true, true) => of_pops(RetryVersion::V2),
     }
 }
 

@@ -16,7 +16,7 @@ use crate::broker::Broker;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
 use crate::produce::send_back::ensure;
-use catalog::topics;
+use catalog::retry_topics::{created_for, recorded_owner};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::body::RequestMode;
@@ -78,6 +78,9 @@ impl Kind for Transfers {
 /// The retry topics of a group that none of its consumers reads.
 fn left_behind(broker: &Broker, group: &str, reading: &Reading) -> Vec<String> {
     let pulled = retry_topic(group);
+    if recorded_owner(&broker.catalog.settings(), &pulled).is_some() {
+        return Vec::new();
+    }
     // `None` without heartbeats.
     let subscribes = |topic: &str| broker.clients.lock().consumers(group).map(|it| it.subscribes_to(topic));
     let is_popped = |topic: &str| reading.popped.iter().any(|it| **it == *topic);
@@ -118,7 +121,7 @@ async fn transfer(
     let own = records.filter(|it| !is_of_other_group(it.properties, source, group));
     let copies: Vec<Message> = own.map(|it| copy(broker, group, source, &it)).collect();
     for copy in &copies {
-        ensure(broker, topics::derived(copy.topic.to_string(), 1)).await?;
+        ensure(broker, created_for(group, copy.topic.to_string(), 1)).await?;
     }
     let mut appends = Appends::default();
     for copy in copies {

@@ -52,21 +52,83 @@ async fn start() -> Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_whose_retry_topics_have_one_name_get_only_their_own_retries() {
+    let broker = start().await;
+    let popping = [("order", "eu_paid", "%RETRY%order_eu_paid"), ("order_eu", "paid", "%RETRY%order_eu+paid")];
+    for (group, topic, retry) in popping {
+        broker.succeed(send(topic, 0, group, "")).await;
+        broker.succeed(pop(group, topic, 1)).await;
+        assert_eq!(bodies(&pulled(&broker, "CG", retry).await), [group]);
+    }
+    for (group, topic, _) in popping {
+        assert_eq!(bodies(&broker.call(pop(group, topic, NEVER)).await), [group]);
+    }
+    let refusal = broker.call(pop("order_eu_paid", "paid", NEVER)).await.remark.unwrap_or_default();
+    assert!(refusal.contains("belongs to group order:"), "{refusal}");
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_topic_that_an_older_release_has_shared_gives_each_group_its_own() {
     const SHARED: &str = "%RETRY%order_eu_paid";
     let broker = start().await;
     let popping = [("order", "eu_paid"), ("order_eu", "paid")];
-    for (group, topic) in popping {
-        broker.succeed(send(topic, 0, group, "")).await;
-        broker.succeed(pop(group, topic, 1)).await;
+    for topic in [SHARED, "eu_paid", "paid"] {
+        super::unread::change_topic(&broker, topic, &[]).await;
     }
-    pulled(&broker, "CG", SHARED).await;
-    assert_eq!(consumed(&broker, SHARED, 0, 2).await.len(), 2, "a tool reads all");
-    fail(&broker, "order_eu_paid", "pulled").await;
-    consumed(&broker, SHARED, 0, 3).await;
-    assert_eq!(bodies(&pulled(&broker, "order_eu_paid", SHARED).await), ["pulled"]);
+    for (group, _) in popping {
+        broker.create_group(group, 16).await;
+        let retry = crate::tests::message(SHARED, &properties::build([(properties::ORIGIN_GROUP, group)]));
+        broker.broker().put(proto::message::Message { body: group.into(), ..retry }).expect("appended");
+    }
+    consumed(&broker, SHARED, 0, 2).await;
     for (group, topic) in popping {
         assert_eq!(bodies(&broker.call(pop(group, topic, NEVER)).await), [group]);
     }
+    broker.stop().await;
+}
+
+/// The clients of `shop`, which may read `orders` as `billing`, and of `other`, which may read `invoices` as
+/// `billing_orders`.
+async fn with_two_tenants() -> (Fixture, [Client; 2]) {
+    let broker = Fixture::start_with(super::access_control::with_users).await;
+    for (user, topic, group) in [("shop", "orders", "billing"), ("other", "invoices", "billing_orders")] {
+        broker.succeed(super::access_control::user(request::AUTH_CREATE_USER, user, r#"{"password":"pw"}"#)).await;
+        for resource in [format!("Topic:{topic}"), format!("Group:{group}")] {
+            let allow = super::access_control::policies(&format!("User:{user}"), &resource);
+            let body = String::from_utf8_lossy(&allow.body).replace("Pub", "Sub");
+            broker.succeed(allow.with_body(body)).await;
+        }
+        broker.succeed(send(topic, 0, topic, "KEYS\u{1}key\u{2}")).await;
+    }
+    let client = |user: &str| {
+        Client::new(ClientOptions { credentials: Some((user.to_owned(), "pw".to_owned())), ..Default::default() })
+    };
+    (broker, ["shop", "other"].map(client))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_user_of_a_group_with_its_name_cannot_read_a_retry_topic() {
+    const RETRY: &str = "%RETRY%billing_orders";
+    let (broker, [shop, other]) = with_two_tenants().await;
+    let code = async |by: &Client, request| by.call(&broker.address, request, DEADLINE).await.expect("an answer").code;
+    assert_eq!(code(&shop, pop("billing", "orders", 1)).await, response::SUCCESS);
+    pulled(&broker, "CG", RETRY).await;
+    let query = Frame::request(request::QUERY_MESSAGE).with_ext("topic", RETRY).with_ext("key", "key");
+    let query = query.with_ext("maxNum", 32).with_ext("beginTimestamp", 0).with_ext("endTimestamp", i64::MAX);
+    assert_eq!(code(&other, query.clone()).await, response::NO_PERMISSION);
+    assert_eq!(code(&shop, query).await, response::SUCCESS);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_with_the_name_of_its_retry_topic_locks_no_group_out() {
+    let (broker, [shop, other]) = with_two_tenants().await;
+    let popped = async |by: &Client, pop| bodies(&by.call(&broker.address, pop, DEADLINE).await.expect("an answer"));
+    assert_eq!(popped(&other, pop("billing_orders", "invoices", NEVER)).await, ["invoices"]);
+    for invisible_time in [1, NEVER] {
+        assert_eq!(popped(&shop, pop("billing", "orders", invisible_time)).await, ["orders"]);
+    }
+    assert_eq!(broker.broker().catalog.settings().topics.get("%RETRY%billing_orders"), None);
     broker.stop().await;
 }
 

@@ -7,8 +7,8 @@ use crate::config::Config;
 use crate::error::{OperationError, group_missing, topic_missing};
 use crate::produce::deduplication;
 use crate::quotas::creations::CreationKind;
-use crate::settings::on_demand::may_create;
-use catalog::{Change, Settings, groups, topics};
+use crate::settings::on_demand::{check_group_name, may_create};
+use catalog::{Change, Settings, groups, retry_topics};
 use futures_util::future::BoxFuture;
 use node::clock::monotonic_ms;
 use proto::body::TopicConfig;
@@ -71,6 +71,7 @@ impl Send {
         if self.is_pop_retry {
             return Ok(self);
         }
+        check_group_name(broker, group)?;
         let settings = broker.catalog.settings();
         let known = settings.groups.get(group);
         if known.is_none() && !broker.live().auto_create_subscription_group {
@@ -141,9 +142,10 @@ impl Send {
             Some(group) => {
                 let may_be_new = broker.live().auto_create_subscription_group && topic::validate_group(group).is_ok();
                 if may_be_new && settings.groups.get(group).is_none() {
+                    check_group_name(broker, group)?;
                     changes.push(Change::CreateGroup(groups::auto_created(group)));
                 }
-                changes.push(Change::CreateTopic(topics::derived(self.topic.clone(), 1)));
+                changes.push(Change::CreateTopic(retry_topics::created_for(group, self.topic.clone(), 1)));
             }
             None => {
                 // The usual template may still exist from a start with another setting.

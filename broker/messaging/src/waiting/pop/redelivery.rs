@@ -12,10 +12,11 @@ use crate::error::ChangeError;
 use crate::quotas::copy_budget;
 use crate::waiting::escape::append_or_send;
 use crate::waiting::runner::RETRY;
-use catalog::{Change, Settings, topics};
+use catalog::retry_topics::{created_for, recorded_owner, with_owner};
+use catalog::{Change, Settings};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
-use proto::body::SkipReason;
+use proto::body::{SkipReason, TopicConfig};
 use proto::message::{Message, Record};
 use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeMap;
@@ -196,26 +197,28 @@ async fn ensure_topic(
         // The master that takes the copy creates the retry topic.
         return Ok(Some((retry, 0)));
     }
-    let known = {
-        let settings = broker.catalog.settings();
-        settings
-            .topics
-            .get(&retry)
-            .map(|it| (it.config.read_queue_nums, broker.is_queue_replicated(&retry, 0, it.created)))
+    let known = broker.catalog.settings().topics.get(&retry).cloned();
+    let change = match &known {
+        None => Some(Change::CreateTopic(created_for(group, retry.clone(), queues))),
+        // A topic from an older release gets its owner, unless other groups have retries there.
+        Some(known) if retry != **topic && recorded_owner(&broker.catalog.settings(), &retry).is_none() => {
+            let owned = with_owner(TopicConfig::clone(&known.config), group);
+            (owned != *known.config).then(|| Change::SetAttributes(retry.clone(), owned.attributes))
+        }
+        Some(_) => None,
     };
-    if !known.is_some_and(|(_, is_replicated)| is_replicated) {
+    if change.is_some() || known.as_ref().is_some_and(|it| !broker.is_queue_replicated(&retry, 0, it.created)) {
         match created.get(&retry) {
             Some(true) => {}
             Some(false) => return Err(CopyError::SameTopic),
             None => {
-                let create = Change::CreateTopic(topics::derived(retry.clone(), queues));
-                let changed = broker.change(vec![create]).await;
+                let changed = broker.change(Vec::from_iter(change)).await;
                 created.insert(retry.clone(), changed.is_ok());
                 changed?;
             }
         }
     }
-    let queues = known.map_or(queues, |(queues, _)| queues).max(1);
+    let queues = known.map_or(queues, |it| it.config.read_queue_nums).max(1);
     let queue_id = if broker.live().use_separate_retry_queue { due.queue.queue_id % queues } else { 0 };
     Ok(Some((retry, queue_id)))
 }
@@ -247,6 +250,7 @@ fn copy(broker: &Broker, due: &DueMessage, retry: RetryQueue) -> Result<Option<M
 #[cfg(test)]
 mod tests {
     use super::*;
+    use catalog::topics;
     use catalog::{Stamp, groups};
     use proto::Epoch;
 
