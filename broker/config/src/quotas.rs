@@ -3,6 +3,7 @@
 pub mod coming_queues;
 pub mod copy_budget;
 pub mod creations;
+pub mod owed;
 pub mod rates;
 
 use crate::error::OperationError;
@@ -10,8 +11,10 @@ use coming_queues::ComingQueues;
 use copy_budget::CopyBudget;
 use creations::Creations;
 use node::fair_semaphore::FairSemaphore;
+use owed::OwedBytes;
 use parking_lot::Mutex;
 use rates::Rates;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::AtomicU64;
 
@@ -54,6 +57,8 @@ pub struct Quotas {
     pub light_queues: Mutex<ComingQueues>,
     pub topic_rates: Mutex<Rates>,
     pub user_rates: Mutex<Rates>,
+    /// By topic.
+    pub owed: Mutex<BTreeMap<String, OwedBytes>>,
     /// Limits how many long answers of each kind are computed at a time.
     pub long_work: [FairSemaphore; 8],
 }
@@ -61,8 +66,8 @@ pub struct Quotas {
 impl Default for Quotas {
     fn default() -> Quotas {
         let long_work = std::array::from_fn(|_| FairSemaphore::new(LONG_WORK));
-        let (creations, copies, sent_at, light_queues, topic_rates, user_rates) = Default::default();
-        Quotas { creations, copies, sent_at, light_queues, topic_rates, user_rates, long_work }
+        let (creations, copies, sent_at, light_queues, topic_rates, user_rates, owed) = Default::default();
+        Quotas { creations, copies, sent_at, light_queues, topic_rates, user_rates, owed, long_work }
     }
 }
 

@@ -7,6 +7,7 @@ mod recall;
 pub(crate) mod send;
 pub(crate) mod send_back;
 
+pub use crate::quotas::rates::Attempt;
 pub use deduplication::{deduplicates, expect_retry};
 pub use end_transaction::{CommitOrRollback, TransactionEnd, end_transaction};
 pub use recall::recall;

@@ -11,7 +11,7 @@ use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
 use catalog::declaration::layout::Layout;
 use messaging::config::Config;
-use messaging::produce::{self, Accepted, CommitOrRollback, SendRequest, TransactionEnd};
+use messaging::produce::{self, Accepted, Attempt, CommitOrRollback, SendRequest, TransactionEnd};
 use node::clock::{monotonic_ms, wall_ms};
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
@@ -47,9 +47,10 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     let cluster = &session.cluster;
     let sets = cluster.sets(topic).await?;
     let arrived: usize = request.messages.iter().map(|it| it.body.len()).sum();
+    let attempt = if arrival.relayed().repeat_age.is_some() { Attempt::Repeat } else { Attempt::First };
     cluster
         .broker()
-        .check_user_limits(&session.user, || [request.messages.len(), arrived])
+        .check_user_limits(&session.user, attempt, || [request.messages.len(), arrived])
         .map_err(status::of_error)?;
     let topic_type = cluster.topic_type(topic, &sets).await?;
     let mut messages = checked(&cluster.broker().live(), topic, topic_type, request.messages)?;

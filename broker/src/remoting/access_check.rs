@@ -8,6 +8,7 @@ use super::Rpc;
 use super::requests::{Handler, RequestRow};
 use crate::forward::is_repeated_send;
 use crate::wire::{no_namespaces, refuse, send, success};
+use messaging::produce::Attempt;
 use node::audit::Admission;
 use node::remoting::Connection;
 use proto::acl::ACCESS_KEY;
@@ -61,8 +62,9 @@ impl Rpc {
         })?;
         if let (Handler::Send, Admission::Signed, Some(user)) = (row.handler, &admission, command.ext.get(ACCESS_KEY)) {
             let broker = &self.server.broker;
+            let attempt = if is_repeated_send(command) { Attempt::Repeat } else { Attempt::First };
             broker
-                .check_user_limits(user, || send::size(command))
+                .check_user_limits(user, attempt, || send::size(command))
                 .map_err(|why| send::refused(broker, is_repeated_send(command), why))?;
         }
         Ok(admission)

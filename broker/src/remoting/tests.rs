@@ -22,6 +22,7 @@ mod filters;
 mod held_writes;
 mod large;
 mod light_queues;
+mod limits;
 mod new_groups;
 mod packs;
 mod pipelines;

@@ -67,6 +67,8 @@ pub(crate) fn pipeline(
         let durability = confirmation.await.unwrap_or(Ok(Durability::Confirmed));
         let replies = requests.into_iter().zip(outcomes).map(|(request, outcome)| match outcome {
             Ok(stored) => settled(&server, request, stored, durability.clone()),
+            // The master has looked the send up before it has counted it.
+            Err(error @ OperationError::OverLimit(_)) => Reply::Now(refused(&server.broker, false, error)),
             Err(error) => Reply::Now(refused(&server.broker, forward::is_repeated_send(&request.frame), error)),
         });
         if !matches!(durability, Ok(Durability::Deposed)) {

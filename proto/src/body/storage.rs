@@ -28,6 +28,8 @@ pub struct TopicStorage {
     pub groups: Vec<String>,
     /// `limit.storage`
     pub limit_bytes: Option<u64>,
+    /// What counts against that limit.
+    pub owed_bytes: Option<u64>,
     /// Whether its sends are refused because its packs fill the disk.
     pub fills_disk: bool,
 }
@@ -39,6 +41,10 @@ impl TopicStorage {
 
     pub fn bytes(&self) -> u64 {
         self.log_bytes + self.pack_bytes()
+    }
+
+    pub fn is_at_limit(&self) -> bool {
+        self.limit_bytes.is_some_and(|limit| self.owed_bytes.unwrap_or(self.bytes()) >= limit)
     }
 
     /// Why its messages stay.

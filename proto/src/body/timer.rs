@@ -23,6 +23,9 @@ pub struct TimerProgress {
     /// The number of waiting timers for each topic.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub waiting: BTreeMap<String, u64>,
+    /// Their bytes, as far as a master has counted them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub waiting_bytes: BTreeMap<String, u64>,
 }
 
 impl TimerProgress {

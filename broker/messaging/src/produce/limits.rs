@@ -3,10 +3,14 @@
 use crate::broker::Broker;
 use crate::disk_space::human;
 use crate::error::OperationError;
+use crate::packs::usage::owed_bytes;
+use crate::quotas::rates::Attempt;
 use catalog::attributes::Limits;
 use node::clock::monotonic_ms;
+use parking_lot::MutexGuard;
 use proto::body::TopicConfig;
 use proto::message::Message;
+use proto::topic::SCHEDULE_TOPIC;
 
 const RATES: [&str; 2] = ["messages", "bytes"];
 
@@ -16,37 +20,70 @@ fn over_limit(why: String) -> OperationError {
 }
 
 impl Broker {
-    /// Counts the messages of a send for their topic. The limits hold for this set.
+    /// Counts the messages of a send for their topic, right before they are appended. The limits hold for this set.
     pub(super) fn check_topic_limits(&self, config: &TopicConfig, messages: &[Message]) -> Result<(), OperationError> {
         let (topic, limits) = (config.topic_name.as_str(), Limits::of(config));
-        if let Some(usage) = self.packs.usage.load().get(topic) {
-            let takes = |bytes| format!("topic {topic} takes {}, kept for {}", human(bytes), usage.kept_for());
-            if usage.fills_disk {
-                self.metrics.limited("topic", topic, "disk");
-                let why = format!("the disk is almost full, and {}: {}", takes(usage.local_pack_bytes), usage.cure());
-                return Err(OperationError::Unavailable(format!("service not available now: {why}")));
-            }
-            if let Some(limit) = limits.storage.filter(|it| usage.bytes() >= *it) {
-                self.metrics.limited("topic", topic, "storage");
-                return Err(over_limit(format!("{}, and has limit.storage={limit}", takes(usage.bytes()))));
-            }
+        if let Some(usage) = self.packs.usage.load().get(topic).filter(|usage| usage.fills_disk) {
+            self.metrics.limited("topic", topic, "disk");
+            let takes = format!("topic {topic} takes {}, kept for {}", human(usage.local_pack_bytes), usage.kept_for());
+            let why = format!("the disk is almost full, and {takes}: {}", usage.cure());
+            return Err(OperationError::Unavailable(format!("service not available now: {why}")));
+        }
+        if let Some(limit) = limits.storage {
+            self.check_storage(config, limit)?;
         }
         let rates = [limits.messages, limits.bytes];
-        if rates == [None; 2] {
+        if rates != [None; 2] {
+            let send = [messages.len(), messages.iter().map(|it| it.body.len()).sum()];
+            let taken = self.quotas.topic_rates.lock().take(monotonic_ms(), topic, rates, send, Attempt::First);
+            taken.map_err(|at| self.too_fast("topic", topic, RATES[at], rates[at]))?;
+        }
+        if limits.storage.is_some() {
+            self.count_owed(topic, messages);
+        }
+        Ok(())
+    }
+
+    fn check_storage(&self, config: &TopicConfig, limit: u64) -> Result<(), OperationError> {
+        let (topic, now) = (&config.topic_name, monotonic_ms());
+        let of_topic = || MutexGuard::map(self.quotas.owed.lock(), |all| all.entry(topic.clone()).or_default());
+        if of_topic().begins_measurement(now, limit) {
+            let bytes = owed_bytes(self, config);
+            of_topic().measured(bytes);
+        }
+        let owed = of_topic().bytes(now);
+        if owed < limit {
             return Ok(());
         }
-        let send = [messages.len(), messages.iter().map(|it| it.body.len()).sum()];
-        let taken = self.quotas.topic_rates.lock().take(monotonic_ms(), topic, rates, send);
-        taken.map_err(|at| self.too_fast("topic", topic, RATES[at], rates[at]))
+        self.metrics.limited("topic", topic, "storage");
+        Err(over_limit(format!(
+            "topic {topic} has {} that are unread, not due or within its reserve.time, and limit.storage={limit}",
+            human(owed)
+        )))
+    }
+
+    fn count_owed(&self, topic: &str, messages: &[Message]) {
+        let mut all = self.quotas.owed.lock();
+        let Some(owed) = all.get_mut(topic) else { return };
+        for message in messages {
+            let delay_ms =
+                (*message.topic == *SCHEDULE_TOPIC).then(|| self.delay_levels.delay_ms(message.queue_id + 1));
+            owed.append(monotonic_ms(), message.encoded_size() as u64, delay_ms.map(i64::unsigned_abs));
+        }
     }
 
     /// Counts a send for its user, if that has limits. `send` then says how many messages and bytes it has. The limits
     /// hold for this replica, because only the first one that a send reaches knows its user.
-    pub fn check_user_limits(&self, user: &str, send: impl FnOnce() -> [usize; 2]) -> Result<(), OperationError> {
+    pub fn check_user_limits(
+        &self,
+        user: &str,
+        attempt: Attempt,
+        send: impl FnOnce() -> [usize; 2],
+    ) -> Result<(), OperationError> {
         let rates = self.catalog.settings().directory.user(user).map(|it| it.rates);
         let Some(rates) = rates.filter(|it| *it != [None; 2]) else { return Ok(()) };
         let send = send();
-        let taken = self.quotas.user_rates.lock().take(monotonic_ms(), user, rates, send);
+        let taken = self.quotas.user_rates.lock().take(monotonic_ms(), user, rates, send, attempt);
         taken.map_err(|at| self.too_fast("user", user, RATES[at], rates[at]))
     }
 

@@ -112,10 +112,8 @@ impl Pipeline<'_> {
         let evidence = Evidence::of(&broker.live(), &topic.config, &send.request);
         let count = self.messages.len();
         let encoded = send.encode(broker, name.clone(), &topic.config, &mut self.messages);
-        let encoded =
-            encoded.and_then(|it| broker.check_topic_limits(&topic.config, &self.messages[count..]).map(|()| it));
         let encoded = encoded.inspect_err(|_| self.messages.truncate(count))?;
-        self.ready.push(Ready::new(send, encoded, evidence));
+        self.ready.push(Ready::new(send, topic.config.clone(), encoded, evidence));
         Ok(())
     }
 

@@ -143,6 +143,7 @@ pub fn forget_deleted(broker: &Broker, topic: &str) {
     }
     broker.statistics.forget(topic);
     broker.quotas.topic_rates.lock().forget(topic);
+    broker.quotas.owed.lock().remove(topic);
     broker.metrics.forget(topic, broker.catalog.settings().groups.names());
 }
 

@@ -263,14 +263,17 @@ fn rank(broker: &Broker, entry: &QueueEntry) -> Result<TimerRank, StoreError> {
     Ok(record.and_then(|it| TimerRank::of_message(it.properties)).unwrap_or_default())
 }
 
-/// A number of timers for each real topic.
+/// Timers and their bytes, for each real topic.
 #[derive(Default)]
-struct Counts(BTreeMap<String, u64>);
+struct Counts(BTreeMap<String, (u64, u64)>);
 
 impl Counts {
     fn count(&mut self, timer: Option<&Record<'_>>) {
-        if let Some(topic) = timer.and_then(|it| properties::get(it.properties, properties::REAL_TOPIC)) {
-            *self.0.entry(topic.to_owned()).or_default() += 1;
+        if let Some(timer) = timer
+            && let Some(topic) = properties::get(timer.properties, properties::REAL_TOPIC)
+        {
+            let (count, bytes) = self.0.entry(topic.to_owned()).or_default();
+            (*count, *bytes) = (*count + 1, *bytes + timer.size as u64);
         }
     }
 }
@@ -279,7 +282,8 @@ impl Counts {
 /// the first timer.
 fn publish(catalog: &Catalog, mastership: &Mastership, arrived: &Counts, ended: &Counts) {
     let Progress { delivered, read_to, first_open, ahead } = mastership.schedule.lock().progress();
-    let known = catalog.timers(|timers| TimerProgress { waiting: BTreeMap::new(), ..*timers });
+    let known =
+        catalog.timers(|timers| TimerProgress { waiting: BTreeMap::new(), waiting_bytes: BTreeMap::new(), ..*timers });
     let was = (known.delivered, known.read_to, known.first_open, known.ahead);
     let is_same = was == (delivered, read_to, Some(first_open), ahead);
     if (is_same && arrived.0.is_empty() && ended.0.is_empty()) || (known.read_to, read_to) == (0, 0) {
@@ -288,15 +292,17 @@ fn publish(catalog: &Catalog, mastership: &Mastership, arrived: &Counts, ended: 
     let change = |timers: &mut TimerProgress| {
         (timers.delivered, timers.read_to) = (delivered, read_to);
         (timers.first_open, timers.ahead) = (Some(first_open), ahead);
-        for (topic, count) in &arrived.0 {
+        for (topic, (count, bytes)) in &arrived.0 {
             *timers.waiting.entry(topic.clone()).or_default() += count;
+            *timers.waiting_bytes.entry(topic.clone()).or_default() += bytes;
         }
-        for (topic, count) in &ended.0 {
-            if let Some(waiting) = timers.waiting.get_mut(topic) {
-                *waiting = waiting.saturating_sub(*count);
+        for (topic, (count, bytes)) in &ended.0 {
+            for (table, ended) in [(&mut timers.waiting, count), (&mut timers.waiting_bytes, bytes)] {
+                table.get_mut(topic).into_iter().for_each(|waiting| *waiting = waiting.saturating_sub(*ended));
             }
         }
         timers.waiting.retain(|_, count| *count > 0);
+        timers.waiting_bytes.retain(|topic, _| timers.waiting.contains_key(topic));
     };
     catalog.edit(|progress| progress.change_timers(change));
 }

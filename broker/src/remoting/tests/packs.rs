@@ -278,6 +278,7 @@ async fn a_topic_beyond_a_limit_gets_flow_control_until_the_limit_is_raised() {
     for limit in ["limit.messages", "limit.bytes", "limit.storage"] {
         let broker = Fixture::start_with(packing).await;
         change_topic(&broker, "Orders", &[(limit, "2")]).await;
+        broker.commit("Orders", 0, 0).await;
         eventually(limit, async || broker.send("Orders", 0, "four").await.code == response::FLOW_CONTROL).await;
         assert_eq!(broker.send("T", 0, "other").await.code, response::SUCCESS);
         change_topic(&broker, "Orders", &[]).await;

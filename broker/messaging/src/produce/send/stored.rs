@@ -8,10 +8,12 @@ use crate::error::OperationError;
 use crate::produce::deduplication::{Evidence, first_copies};
 use crate::waiting::timers;
 use node::clock::monotonic_ms;
+use proto::body::TopicConfig;
 use proto::forward::LogPosition;
 use proto::message::{Message, Record, offset_message_id};
 use proto::topic::{RETRY_PREFIX, TRANS_HALF_TOPIC};
 use proto::{Epoch, Offset, properties};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use store::{Appended, Fingerprint, LogSlice, PutError};
 
@@ -43,13 +45,16 @@ pub(super) struct Ready {
     encoded: Encoded,
     evidence: Evidence,
     layout: Option<u64>,
+    /// The settings of its topic, until the send has been counted against their limits.
+    uncounted: Option<Arc<TopicConfig>>,
 }
 
 impl Ready {
-    pub(super) fn new(send: Send, encoded: Encoded, evidence: Evidence) -> Ready {
+    pub(super) fn new(send: Send, topic: Arc<TopicConfig>, encoded: Encoded, evidence: Evidence) -> Ready {
         Ready {
             is_retry: send.request.topic.starts_with(RETRY_PREFIX),
             layout: send.request.layout,
+            uncounted: Some(topic),
             topic: send.topic,
             encoded,
             evidence,
@@ -62,7 +67,7 @@ type Outcomes = PerSend<Result<Stored, OperationError>>;
 /// Why sends were not stored together.
 enum Failure {
     Refused(OperationError),
-    /// One of them is illegal, or may be a repeat.
+    /// One of them is illegal, is beyond a limit, or may be a repeat.
     Differ,
 }
 
@@ -125,6 +130,10 @@ fn store_together(
         // A batch keeps its order only within one queue.
         new.iter_mut().for_each(|it| it.queue_id = beginning.response.queue_id);
         sends[0].encoded.count = new.len();
+    } else {
+        // After the lookup, because a limit must not refuse a send of which anything is stored.
+        let refusal = |refusal| if is_single { Failure::Refused(refusal) } else { Failure::Differ };
+        check_limits(broker, sends, new).map_err(refusal)?;
     }
     // After the lookup, because a repeat gets the answer of its first copy also when its queue has changed since.
     let placing = sends.iter().any(|send| send.layout.is_some()).then(|| broker.placing.read());
@@ -148,6 +157,18 @@ fn store_together(
         })
     };
     Ok(sends.iter_mut().map(stored).collect())
+}
+
+/// Counts each send once, although it may come here again without the others.
+fn check_limits(broker: &Broker, sends: &mut [Ready], mut messages: &[Message]) -> Result<(), OperationError> {
+    for send in sends {
+        let own = messages.split_off(..send.encoded.count).expect("each send has its messages");
+        if let Some(topic) = &send.uncounted {
+            broker.check_topic_limits(topic, own)?;
+        }
+        send.uncounted = None;
+    }
+    Ok(())
 }
 
 /// Whether a send with unique ids begins like an earlier one of these. Without such ids equal messages are all new,

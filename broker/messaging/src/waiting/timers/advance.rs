@@ -85,7 +85,9 @@ fn pass_some(
     let entries = broker.queues.get(TIMER_TOPIC, 0).local_entries(*at, most)?;
     if has_all && entries.is_empty() && !broker.catalog.timers(|timers| timers.waiting.is_empty()) {
         // An unclean election has lost some messages.
-        broker.catalog.edit(|progress| progress.change_timers(|it| it.waiting.clear()));
+        broker
+            .catalog
+            .edit(|progress| progress.change_timers(|it| (it.waiting, it.waiting_bytes) = Default::default()));
     }
     let (stay, mut bytes) = (Stay::now(broker), 0);
     for entry in &entries {
