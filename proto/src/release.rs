@@ -29,6 +29,8 @@ pub const PACK_FORMAT: FormatVersion = 5;
 pub const USER_LIMITS_FORMAT: FormatVersion = 5;
 /// From this format on, a deleted topic keeps its entry in the declaration, so that the cluster undoes the deletion.
 pub const DELETED_ENTRY_FORMAT: FormatVersion = 6;
+/// From this format on, a group's entry in the declaration says which layouts of FIFO topics the group has finished.
+pub const FINISHED_LAYOUTS_FORMAT: FormatVersion = 6;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

@@ -232,6 +232,31 @@ fn a_message_waits_for_the_earlier_ones_of_its_group_in_another_queue() {
 }
 
 #[test]
+fn a_pull_in_a_further_set_waits_for_the_backlog_of_a_fifo_topic() {
+    let sets = Sets::start(2);
+    sets.admin("updateTopic -b A -t orders -r 1 -w 1 -a +message.type=FIFO");
+    sets.admin("updateSubGroup -c C -g billing");
+    assert_eq!(sets.send(0, "orders"), OK);
+    let commit = |set, offset| queries::commit_offset(sets.address(set), "billing", "orders", 0, offset).unwrap();
+    commit(0, 0);
+    sets.admin("updateTopic -b B -t orders -r 1 -w 1");
+    // A message group moves when both sets have closed the old layout.
+    let (application, group) = (Application::connect(sets.address(1), "orders"), applications::group_of_queue(1, 2));
+    wait_until("the group moves", TIMEOUT, || {
+        application.send(Some(&group), "paid").unwrap();
+        queries::queue_end(sets.address(1), "orders", 0) == Some(1)
+    });
+    commit(1, 0);
+    let pulled = || {
+        let pull = queries::pull_request("billing", "orders", 0, 0, std::time::Duration::ZERO);
+        queries::pulled(&wire::call(sets.address(1), pull, TIMEOUT).expect("an answer")).expect("a pull").0.len()
+    };
+    assert_eq!(pulled(), 0);
+    commit(0, queries::queue_end(sets.address(0), "orders", 0).expect("an end"));
+    wait_until("the later message is delivered", TIMEOUT, || pulled() == 1);
+}
+
+#[test]
 fn the_queues_of_a_fifo_topic_stay_while_a_remoting_producers_messages_wait() {
     let sets = Sets::start(1);
     sets.admin("updateTopic -c C -t orders -r 2 -w 1 -a +message.type=FIFO");

@@ -169,6 +169,9 @@ pub struct Group {
     /// Set → topic → since when the group has had offsets there.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reads: BTreeMap<String, BTreeMap<String, i64>>,
+    /// Set → topic → the number of the last old [`Layout`] whose messages the group has consumed there.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub finished: BTreeMap<String, BTreeMap<String, u64>>,
 }
 
 impl Group {

@@ -45,8 +45,8 @@ impl Recorder<'_> {
         declaration.revised_topic(name, topic)
     }
 
-    /// `read` are the topics in which the group has offsets.
-    pub fn group(&self, name: &str, read: BTreeSet<String>, now_ms: i64) -> Option<Entry> {
+    /// `read` are the topics in which the group has offsets. Without `queues` it records no finished layouts.
+    pub fn group(&self, name: &str, read: BTreeSet<String>, queues: Option<&dyn Queues>, now_ms: i64) -> Option<Entry> {
         let Recorder { set, settings: Settings { declaration, groups, .. }, insists } = *self;
         let own = groups.get(name)?;
         let new = || Group {
@@ -57,6 +57,11 @@ impl Recorder<'_> {
         let mut group = declaration.group(name).cloned().unwrap_or_else(new);
         group.settings = group.settings.with(set, without_facts(own), insists, &declaration.members());
         group.begins_at = group.begins_at.min(own.begins_at);
+        if let Some(queues) = queues {
+            let finished = |topic: &String| Some((topic.clone(), declaration.next_finished(topic, set, name, queues)?));
+            group.finished.insert(set.to_owned(), read.iter().filter_map(finished).collect());
+            group.finished.retain(|set, topics| !topics.is_empty() && !declaration.is_retired(set));
+        }
         let known = group.reads.remove(set).unwrap_or_default();
         // A new group has begun at its creation, and so it does in a set that is down now.
         let since = |topic: String| (known.get(&topic).copied().or(own.begins_at).unwrap_or(now_ms), topic);

@@ -11,6 +11,9 @@ use std::collections::BTreeSet;
 
 const AT: Stamp = Stamp { epoch: Epoch(1), settings: 1, now_ms: 1 };
 
+/// Stands for all groups that have entries.
+const ALL: &str = "*";
+
 /// Each queue 0 has ten messages, and these groups have read them.
 struct TenMessages(&'static [&'static str]);
 
@@ -23,8 +26,12 @@ impl Queues for TenMessages {
         0
     }
 
-    fn finished(&self, _: &str, _: &QueueEnds) -> BTreeSet<String> {
-        self.0.iter().map(|group| (*group).to_owned()).collect()
+    fn groups_without_entry(&self, _: &str) -> BTreeSet<String> {
+        self.0.iter().filter(|group| **group != ALL).map(|group| (*group).to_owned()).collect()
+    }
+
+    fn has_reached(&self, group: &str, _: &str, _: &QueueEnds) -> bool {
+        self.0.contains(&group) || self.0.contains(&ALL)
     }
 }
 
@@ -65,9 +72,25 @@ impl Cluster {
         self.write(Recorder { set, settings: &self.0[set], insists: false }.topic("T", &TenMessages(finished)));
     }
 
+    fn record_group(&mut self, set: &str, group: &str, finished: &'static [&'static str]) {
+        self.change(set, [Change::CreateGroup(crate::groups::auto_created(group))]);
+        let recorder = Recorder { set, settings: &self.0[set], insists: false };
+        self.write(recorder.group(group, ["T".into()].into(), Some(&TenMessages(finished)), 1));
+    }
+
+    /// Gives the topic a new layout, and has all sets close the old one.
+    fn change_queues(&mut self, queues: i32) {
+        self.place_fifo_queues("a", queues);
+        Vec::from_iter(self.0.keys().copied()).into_iter().for_each(|set| self.record_topic(set, &[ALL]));
+    }
+
     fn place_fifo_topic(&mut self, set: &str) {
+        self.place_fifo_queues(set, 1);
+    }
+
+    fn place_fifo_queues(&mut self, set: &str, queues: i32) {
         let attributes = [("message.type".to_owned(), "FIFO".to_owned())].into();
-        self.change(set, [Change::PutTopic(TopicConfig { attributes, ..topics::derived("T".into(), 1) })]);
+        self.change(set, [Change::PutTopic(TopicConfig { attributes, ..topics::derived("T".into(), queues) })]);
         self.record_topic(set, &[]);
     }
 
@@ -101,8 +124,38 @@ fn a_message_group_moves_when_its_old_set_has_closed_and_is_read_when_that_is_fi
     cluster.record_topic("a", &["quick"]);
     assert_eq!((layout(&cluster), cluster.topic().takes("a", 2)), (Some(2), true));
     assert!(!cluster.topic().takes("a", 1), "a send by the closed layout may still be on its way");
-    let barrier = |set, queue, group| cluster.declaration().barrier(cluster.topic(), set, queue, group);
+    let barrier = |set, queue, group| cluster.declaration().barrier("T", set, queue, group);
     assert_eq!([barrier("a", 0, "slow"), barrier("b", 1, "slow"), barrier("b", 1, "quick")], [Some(10), Some(0), None]);
+}
+
+#[test]
+fn a_thousand_groups_finish_old_layouts_without_a_change_of_the_topics_entry() {
+    let mut cluster = Cluster::of(&["a", "b"]);
+    ["a", "b"].into_iter().for_each(|set| cluster.place_fifo_topic(set));
+    (2..5).for_each(|queues| cluster.change_queues(queues));
+    let before = cluster.topic().clone();
+    for group in (0..1_000).map(|number| format!("group-{number}")) {
+        let is_held = |cluster: &Cluster| cluster.declaration().barrier("T", "a", 3, &group).is_some();
+        cluster.record_group("a", &group, &[ALL]);
+        cluster.record_group("b", &group, &[]);
+        assert!(is_held(&cluster));
+        cluster.record_group("b", &group, &[ALL]);
+        assert!(!is_held(&cluster));
+        assert_eq!(cluster.declaration().unfinished("T", "a", &group).next(), None, "nothing is left to watch");
+    }
+    ["a", "b"].into_iter().for_each(|set| cluster.record_topic(set, &[ALL]));
+    assert_eq!(*cluster.topic(), before);
+}
+
+#[test]
+fn what_a_group_has_finished_does_not_count_for_a_new_topic_of_that_name() {
+    let mut cluster = Cluster::of(&["a"]);
+    (1..3).for_each(|queues| cluster.change_queues(queues));
+    cluster.record_group("a", "g", &[ALL]);
+    cluster.change("a", [Change::RemoveTopic("T".into())]);
+    cluster.record_topic("a", &[]);
+    (1..3).for_each(|queues| cluster.change_queues(queues));
+    assert_eq!(cluster.declaration().barrier("T", "a", 1, "g"), Some(0));
 }
 
 #[test]
@@ -111,10 +164,10 @@ fn a_retired_set_holds_no_message_group_and_no_consumer_up() {
     cluster.place_fifo_topic("b");
     cluster.place_fifo_topic("a");
     cluster.record_topic("a", &[]);
-    assert_eq!(cluster.declaration().barrier(cluster.topic(), "a", 0, "g"), Some(10));
+    assert_eq!(cluster.declaration().barrier("T", "a", 0, "g"), Some(10));
     cluster.write(propose::set_state(cluster.declaration(), "b", SetState::Retired));
     (0..2).for_each(|_| cluster.record_topic("a", &["g"]));
-    assert_eq!(cluster.declaration().barrier(cluster.topic(), "a", 0, "g"), None);
+    assert_eq!(cluster.declaration().barrier("T", "a", 0, "g"), None);
     assert_eq!(cluster.declaration().layout_for(cluster.topic(), "key").and_then(|it| it.place("key")), Some(("a", 0)));
 }
 
@@ -185,7 +238,7 @@ fn a_queue_that_is_closed_to_readers_holds_no_new_group_up() {
         cluster.record_topic("a", &[]);
         cluster.record_topic("b", &["new"]);
     }
-    assert_eq!(cluster.declaration().barrier(cluster.topic(), "b", 0, "new"), None);
+    assert_eq!(cluster.declaration().barrier("T", "b", 0, "new"), None);
 }
 
 #[test]
@@ -197,6 +250,7 @@ fn a_new_group_is_owed_all_since_its_creation_also_by_a_set_that_was_down() {
     cluster.write(Recorder { set: "a", settings: &cluster.0["a"], insists: false }.group(
         "G",
         ["T".into()].into(),
+        None,
         9_000,
     ));
     assert_eq!(cluster.declaration().group("G").unwrap().reads_elsewhere_since("b", "T"), Some(AT.now_ms));

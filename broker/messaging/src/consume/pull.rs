@@ -15,6 +15,7 @@ use super::pull_decision::{
 };
 use super::pull_filter::PullFilter;
 use super::read_replica::{self, ReadableReplicas};
+use super::unread::is_reader;
 use crate::broker::{Broker, LONGEST_DISPATCH};
 use crate::clients::Subscription;
 use crate::counters::statistics::QueueRead;
@@ -445,11 +446,17 @@ impl Pull {
         let (authority, view) = standing(broker);
         let began = std::time::Instant::now();
         let others = OtherMembers::of(broker, self.caller.id(), &self.request.group, &self.topic, &self.filter);
-        let found = others.read(&self.filter, offset, |filter| {
+        let mut found = others.read(&self.filter, offset, |filter| {
             let own = OwnRetries { filter, topic: &self.topic, group: &self.request.group };
             let limit = ReadLimit { messages: max_messages, bytes: max_bytes };
             broker.queues.get(&self.topic, self.request.queue_id).read(&self.request.group, offset, limit, &own)
         });
+        if let Some(end) = self.barrier(broker).map(|barrier| barrier.max(offset))
+            && found.next_begin_offset > end
+            && offset >= found.min_offset
+        {
+            found.end_at(offset, end);
+        }
         let found_messages = if found.status == GetStatus::Found { found.messages.len() } else { 0 };
         let found_bytes = found.messages.iter().map(|it| it.len()).sum();
         let read = QueueRead {
@@ -471,6 +478,19 @@ impl Pull {
             authority
         };
         self.decide(broker, authority, &view, offset, found)
+    }
+
+    /// Where the messages of a FIFO topic begin that have to wait for earlier ones in other queues. A group that
+    /// neither commits offsets nor locks queues would wait for ever, so it has no barrier.
+    fn barrier(&self, broker: &Broker) -> Option<i64> {
+        let (PullRequest { group, topic, queue_id, .. }, set) = (&self.request, &broker.config.broker_name);
+        let settings = broker.catalog.settings();
+        let barrier = settings.declaration.barrier(topic, set, *queue_id, group)?;
+        let is_followed = broker.catalog.has_offsets(group, topic)
+            || settings.declaration.group(group).is_some_and(|it| it.reads_elsewhere_since(set, topic).is_some())
+            || broker.catalog.read(|progress| progress.locks().is_group_locked(monotonic_ms(), group));
+        let broadcasts = || broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
+        (is_followed && is_reader(broker, &settings, group) && !broadcasts()).then_some(barrier)
     }
 
     fn decide(

@@ -4,6 +4,7 @@
 //! Sends and pops use only the set's own tables and its copy of the declaration, so they never wait for this.
 
 mod link;
+mod old_layouts;
 mod operator;
 mod own_queues;
 mod settle;

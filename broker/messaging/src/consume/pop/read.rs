@@ -329,8 +329,12 @@ impl Pop {
         if self.order == PopOrder::Any {
             return None;
         }
-        let declaration = &broker.catalog.settings().declaration;
-        declaration.barrier(declaration.topic(&queue.topic)?, &broker.config.broker_name, queue.queue_id, &queue.group)
+        broker.catalog.settings().declaration.barrier(
+            &queue.topic,
+            &broker.config.broker_name,
+            queue.queue_id,
+            &queue.group,
+        )
     }
 
     /// Where to read. `None` if the queue has nothing for this pop now.

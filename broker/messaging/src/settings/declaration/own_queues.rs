@@ -4,6 +4,7 @@ use crate::broker::{Broker, LONGEST_DISPATCH};
 use crate::consume::unread::is_reader;
 use catalog::Settings;
 use catalog::declaration::layout::{QueueEnds, Queues};
+use proto::release::FINISHED_LAYOUTS_FORMAT;
 use std::collections::BTreeSet;
 
 pub(super) struct OwnQueues<'a> {
@@ -11,9 +12,22 @@ pub(super) struct OwnQueues<'a> {
     settings: &'a Settings,
     /// Whether the queues have every message that an old layout has brought.
     is_complete: bool,
+    /// Whether all sets know [`catalog::declaration::Group::finished`].
+    pub(super) records_in_groups: bool,
 }
 
 impl<'a> OwnQueues<'a> {
+    /// Tells no ends.
+    pub(super) fn new(broker: &'a Broker, settings: &'a Settings) -> OwnQueues<'a> {
+        let records_in_groups = *broker.replication.format_version().borrow() >= FINISHED_LAYOUTS_FORMAT;
+        OwnQueues { broker, settings, is_complete: false, records_in_groups }
+    }
+
+    /// Whether a group's own entry says what it has finished. A light group has none.
+    pub(super) fn has_entry(&self, group: &str) -> bool {
+        self.records_in_groups && self.settings.groups.get(group).is_some()
+    }
+
     /// `settings` are published, so sends by their old layouts are refused. This waits for those under way.
     pub(super) async fn closed(broker: &'a Broker, settings: &'a Settings, topics: &[&str]) -> OwnQueues<'a> {
         let mut declared = topics.iter().filter_map(|topic| settings.declaration.topic(topic));
@@ -22,7 +36,7 @@ impl<'a> OwnQueues<'a> {
             drop(broker.placing.write());
             is_complete = broker.wait_dispatched(broker.store.max_offset(), LONGEST_DISPATCH).await;
         }
-        OwnQueues { broker, settings, is_complete }
+        OwnQueues { is_complete, ..OwnQueues::new(broker, settings) }
     }
 }
 
@@ -41,13 +55,14 @@ impl Queues for OwnQueues<'_> {
         }
     }
 
-    fn finished(&self, topic: &str, ends: &QueueEnds) -> BTreeSet<String> {
+    fn groups_without_entry(&self, topic: &str) -> BTreeSet<String> {
         let mut groups = self.broker.catalog.groups_of(topic);
-        groups.retain(|group| {
-            let offsets = self.broker.catalog.offsets_of(group, topic);
-            let has_reached = |(queue_id, end)| offsets.get(queue_id).is_some_and(|offset| offset >= end);
-            is_reader(self.broker, self.settings, group) && ends.iter().all(has_reached)
-        });
+        groups.retain(|group| is_reader(self.broker, self.settings, group) && !self.has_entry(group));
         groups
+    }
+
+    fn has_reached(&self, group: &str, topic: &str, ends: &QueueEnds) -> bool {
+        let offsets = self.broker.catalog.offsets_of(group, topic);
+        ends.iter().all(|(queue_id, end)| offsets.get(queue_id).is_some_and(|offset| offset >= end))
     }
 }

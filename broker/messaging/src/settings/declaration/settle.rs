@@ -1,6 +1,7 @@
 //! Reads the declaration, follows it, and records the set's own facts in it.
 
 use super::link::Link;
+use super::old_layouts::OldLayouts;
 use super::own_queues::OwnQueues;
 use crate::broker::Broker;
 use crate::consume::new_groups::begin_as_elsewhere;
@@ -9,7 +10,7 @@ use crate::mastership::Mastership;
 use crate::settings::deletions::removal;
 use crate::settings::undeletions;
 use catalog::declaration::record::Recorder;
-use catalog::declaration::{Entry, Key, Kind, OwnUsers, deletion, follow, propose};
+use catalog::declaration::{Entry, Key, Kind, OwnUsers, Value, deletion, follow, propose};
 use catalog::{Change, Settings};
 use node::clock::{monotonic_ms, wall_ms};
 use proto::Millis;
@@ -34,8 +35,7 @@ pub(super) struct Progress {
     /// Whether the set has begun without a copy, and has yet to read to the end. `None` before the first page.
     is_first_reading: Option<bool>,
     has_joined: bool,
-    /// The topics whose old layouts wait for what groups read.
-    changing_topics: BTreeSet<Key>,
+    old_layouts: OldLayouts,
     /// [`catalog::Progress::readers_revision`] at the last look at all groups, and when that was.
     groups_seen: (u64, Millis),
 }
@@ -187,8 +187,9 @@ impl Master<'_> {
             self.unsettle(self.all_groups());
         }
         if self.mastership.declarer.unsettled.lock().is_empty() {
-            let changing = std::mem::take(&mut self.link.progress.changing_topics);
-            self.unsettle(changing);
+            let settings = self.settings();
+            let due = self.link.progress.old_layouts.due(self.broker, &settings, now);
+            self.unsettle(due);
         }
     }
 
@@ -207,9 +208,10 @@ impl Master<'_> {
                 break;
             }
         }
-        let declaration = &self.settings().declaration;
-        let is_changing = |key: &&Key| declaration.topic(&key.name).is_some_and(|topic| topic.has_old_layouts());
-        self.link.progress.changing_topics.extend(self.of_kind(keys, Kind::Topic).filter(is_changing).cloned());
+        let settings = self.settings();
+        for key in self.of_kind(keys, Kind::Topic).chain(self.of_kind(keys, Kind::Group)) {
+            self.link.progress.old_layouts.watch(self.broker, &settings, key);
+        }
         Ok(())
     }
 
@@ -249,16 +251,20 @@ impl Master<'_> {
         if !insists {
             begin_as_elsewhere(broker, &settings, &topics);
         }
-        let has_topics = !entries.is_empty();
+        let mut tells_of_queues = !entries.is_empty();
         for Key { name, .. } in self.of_kind(keys, Kind::Group) {
             let mut read = broker.catalog.topics_of(name);
             read.retain(|topic| settings.topics.get(topic).is_some() && broker.is_declarable(topic));
-            entries.extend(recorder.group(name, read, wall_ms()));
+            let entry = recorder.group(name, read, queues.records_in_groups.then_some(&queues), wall_ms());
+            if let Some(Value::Group(group)) = entry.as_ref().and_then(|entry| entry.value.as_ref()) {
+                tells_of_queues |= group.finished.contains_key(set);
+            }
+            entries.extend(entry);
         }
         let has_users = self.of_kind(keys, Kind::User).len() > 0;
         entries.splice(..0, if has_users { recorder.users(&self.own_users()) } else { Vec::new() });
         entries.retain(|entry| !self.link.unreadable.contains(&entry.key) && self.fits(entry));
-        if has_topics && broker.catalog.is_current() {
+        if tells_of_queues && broker.catalog.is_current() {
             // Other sets rely on queues and their ends, so no successor may lack what these entries say.
             self.mastership.tables.replicated(self.mastership.publish()).await?;
         }
