@@ -31,6 +31,8 @@ pub const USER_LIMITS_FORMAT: FormatVersion = 5;
 pub const DELETED_ENTRY_FORMAT: FormatVersion = 6;
 /// From this format on, a group's entry in the declaration says which layouts of FIFO topics the group has finished.
 pub const FINISHED_LAYOUTS_FORMAT: FormatVersion = 6;
+/// From this format on, the offsets of a group have the ranges that it has skipped.
+pub const SKIPS_FORMAT: FormatVersion = 6;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

@@ -10,6 +10,7 @@ pub(crate) mod locks;
 mod offsets;
 pub(crate) mod packs;
 pub(crate) mod pops;
+mod skips;
 pub(crate) mod snapshot;
 pub(crate) mod update;
 
@@ -19,9 +20,11 @@ use offsets::{OffsetTable, key};
 use packs::{Pack, PackTable};
 use pops::{PopChange, PopProgress};
 use proto::Millis;
-use proto::body::{ConsumerOffsetTable, DataVersion, DelayOffsetTable, TimerProgress};
+use proto::body::{ConsumerOffsetTable, DataVersion, DelayOffsetTable, SkipReason, TimerProgress};
 use proto::topic::{is_brokers_group, split_key};
+use skips::{Skip, SkipTable};
 use snapshot::{ByQueue, OffsetFile};
+use std::ops::Range;
 use std::sync::Arc;
 use update::Edit;
 
@@ -30,6 +33,7 @@ pub struct Progress {
     /// What RocketMQ's programs know as the version of the offsets.
     pub(crate) version: DataVersion,
     offsets: OffsetTable,
+    skips: SkipTable,
     locks: LockTable,
     delays: DelayTable,
     archive_history: Option<String>,
@@ -73,7 +77,13 @@ impl Progress {
             Edit::FirstOffset { key, queue, .. } if self.offsets.at(key, *queue).is_some() => {}
             Edit::FirstOffset { key, queue, offset } => self.offsets.put(key, *queue, *offset, None, self.revision),
             Edit::Reset { key, queue, pending } => self.offsets.set_reset(key, *queue, *pending),
-            Edit::Remove(keys) => keys.iter().for_each(|key| self.offsets.remove(key)),
+            Edit::Skips { key, queue, skips } => self.skips.put(key, *queue, skips),
+            Edit::Remove(keys) => {
+                for key in keys {
+                    self.offsets.remove(key);
+                    self.skips.0.remove(key);
+                }
+            }
             Edit::Lock { queue, holder } => self.locks.set(queue, holder.as_deref()),
             Edit::ArchiveHistory(id) => self.archive_history.clone_from(id),
             Edit::Pack(pack) => self.packs.put(pack.clone()),
@@ -139,6 +149,7 @@ impl Progress {
             offset_table: self.offsets.all(),
             pop_table: self.offsets.collect(|committed| committed.popped.as_deref().cloned()),
             reset_queues: self.offsets.resets().clone(),
+            skip_table: self.skips.0.clone(),
             lock_table: self.locks.all(),
             archive_history: self.archive_history.clone(),
             packs: self.packs.all().cloned().collect(),
@@ -167,6 +178,7 @@ impl Progress {
             }
         }
         self.offsets.set_resets(file.reset_queues.clone());
+        self.skips = SkipTable(file.skip_table.clone());
         self.archive_history.clone_from(&file.archive_history);
         self.packs = file.packs.iter().cloned().collect();
         self.locks = LockTable::default();
@@ -231,6 +243,25 @@ impl Progress {
         self.reset_key(key(topic, group), queue_id, offset);
     }
 
+    /// Notes that a group goes on without these messages. Needs [`proto::release::SKIPS_FORMAT`].
+    pub fn skip(&mut self, group: &str, topic: &str, queue_id: i32, offsets: Range<i64>, reason: SkipReason) {
+        let key = key(topic, group);
+        let skips = skips::with(self.skips.of(&key, queue_id), Skip { offsets, reason });
+        self.put_skips(key, queue_id, skips);
+    }
+
+    /// Why a group has gone on without a message, if it has.
+    pub fn skipped(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> Option<SkipReason> {
+        let skips = self.skips.of(&key(topic, group), queue_id);
+        skips.iter().rfind(|skip| skip.offsets.contains(&offset)).map(|skip| skip.reason)
+    }
+
+    fn put_skips(&mut self, key: String, queue: i32, skips: Vec<Skip>) {
+        if skips != self.skips.of(&key, queue) {
+            self.record(Edit::Skips { key, queue, skips });
+        }
+    }
+
     /// Where a group that wants to read at `offset` has to read.
     pub fn read_from(&mut self, group: &str, topic: &str, queue_id: i32, offset: i64) -> ReadFrom {
         if !self.offsets.is_reset(group, topic, queue_id) {
@@ -279,7 +310,8 @@ impl Progress {
     /// Removes the offsets for whose topic and group `gone` is true.
     pub fn remove(&mut self, gone: impl Fn(&str, &str) -> bool) {
         let is_gone = |key: &&str| split_key(key).is_some_and(|(topic, group)| gone(topic, group));
-        let keys: Vec<String> = self.offsets.keys().filter(is_gone).map(str::to_owned).collect();
+        let only_skipped = self.skips.0.keys().map(String::as_str).filter(|key| !self.offsets.has_key(key));
+        let keys: Vec<String> = self.offsets.keys().chain(only_skipped).filter(is_gone).map(str::to_owned).collect();
         if !keys.is_empty() {
             self.record(Edit::Remove(keys));
         }
@@ -323,6 +355,7 @@ impl Progress {
     }
 
     fn reset_key(&mut self, key: String, queue: i32, offset: i64) {
+        self.put_skips(key.clone(), queue, skips::below(self.skips.of(&key, queue), offset));
         self.put(key.clone(), queue, offset, None);
         self.record(Edit::Reset { key, queue, pending: true });
     }

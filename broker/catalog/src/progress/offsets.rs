@@ -102,10 +102,6 @@ impl OffsetTable {
         self.each_topic_of(group).map(str::to_owned).collect()
     }
 
-    pub fn has_group(&self, group: &str) -> bool {
-        self.each_topic_of(group).next().is_some()
-    }
-
     /// Every topic of which a group has consumed anything.
     pub fn topics(&self) -> BTreeSet<String> {
         self.keys().filter_map(split_key).map(|(topic, _)| topic.to_owned()).collect()
@@ -126,6 +122,10 @@ impl OffsetTable {
 
     pub(super) fn is_reset_at(&self, key: &str, queue_id: i32) -> bool {
         self.resets.get(key).is_some_and(|queues| queues.contains(&queue_id))
+    }
+
+    pub(super) fn has_key(&self, key: &str) -> bool {
+        self.table.contains_key(key)
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {

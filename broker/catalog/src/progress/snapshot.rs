@@ -3,6 +3,7 @@
 use super::locks::LockedQueue;
 use super::packs::Pack;
 use super::pops::PopProgress;
+use super::skips::Skip;
 use proto::body::DataVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +30,8 @@ pub struct OffsetFile {
     /// The queues in which an operator has moved the group, and in which it has not begun to read there.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reset_queues: ResetQueues,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skip_table: ByQueue<Vec<Skip>>,
     /// Each locked queue with its holder.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lock_table: Vec<(LockedQueue, String)>,

@@ -157,9 +157,9 @@ fn groups_and_topics_are_found_by_each_other_until_they_are_removed() {
     assert_eq!(Vec::from_iter(table.offsets().topics_of("G")), ["T", "T2"]);
     assert_eq!(Vec::from_iter(table.offsets().groups_of("T")), ["G"]);
     table.remove_topic("T2");
-    assert_eq!(["G", "G2"].map(|it| table.offsets().has_group(it)), [true, false]);
+    assert_eq!(["G", "G2"].map(|it| !table.offsets().topics_of(it).is_empty()), [true, false]);
     table.apply(&Edit::Snapshot(Box::default()));
-    assert!(!table.offsets().has_group("G"));
+    assert!(table.offsets().topics_of("G").is_empty());
 }
 
 #[test]

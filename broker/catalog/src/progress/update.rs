@@ -3,6 +3,7 @@
 use super::locks::LockedQueue;
 use super::packs::Pack;
 use super::pops::PopChange;
+use super::skips::Skip;
 use super::snapshot::OffsetFile;
 use proto::Offset;
 use proto::body::DelayOffsetTable;
@@ -38,6 +39,8 @@ pub enum Edit {
     FirstOffset { key: String, queue: i32, offset: i64 },
     /// Whether an operator has moved the group, and it has yet to begin at its new offset.
     Reset { key: String, queue: i32, pending: bool },
+    /// All that the group has skipped in the queue.
+    Skips { key: String, queue: i32, skips: Vec<Skip> },
     /// Removes the offsets of these keys.
     Remove(Vec<String>),
     /// Which client may consume a queue in order.

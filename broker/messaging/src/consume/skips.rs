@@ -10,6 +10,7 @@ use crate::waiting::pop::table::GroupQueue;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::body::{SkipReason, Skipped};
+use proto::release::SKIPS_FORMAT;
 use proto::topic::is_system_group;
 use queues::expires_unread;
 use std::ops::Range;
@@ -30,6 +31,13 @@ impl Broker {
             return;
         }
         self.reads.skipped(Reader { group, topic, queue_id: *queue_id }, from..offsets.end, reason);
+        if self.keeps_skips() {
+            self.catalog.edit(|progress| {
+                if progress.offsets().has_room(group, topic, *queue_id) {
+                    progress.skip(group, topic, *queue_id, from..offsets.end, reason);
+                }
+            });
+        }
         self.statistics.flows.lock().forget(group, topic);
         self.metrics.skipped(reason).inc_by(count as u64);
         let (group, topic, why) = (&**group, &**topic, reason.name());
@@ -53,6 +61,12 @@ impl Broker {
         });
         let (group, topic) = (group.to_owned(), topic.to_owned());
         self.skips.lock().add(Skipped { group, topic, reason, messages: count, at_ms: wall_ms() });
+    }
+
+    /// Slaves with fixed roles get whole tables, and leave out what they do not know.
+    fn keeps_skips(&self) -> bool {
+        self.is_master()
+            && (!self.config.has_controllers() || *self.replication.format_version().borrow() >= SKIPS_FORMAT)
     }
 
     /// [`Broker::skip`] for messages that the store does not have.

@@ -1,7 +1,7 @@
 //! Gathers what log and tables know of one message and one group. [`super::fate`] concludes from it.
 
 use super::fate::{Copy, Facts, Place};
-use super::reads::Reader;
+use super::reads::{Read, Reader};
 use super::search::Search;
 use super::stored::Stored;
 use crate::broker::Broker;
@@ -64,7 +64,7 @@ pub(super) fn trace(
         && !search.is_below_log(position)
         && !places.any(|it| search.is_deleted(&it, position));
     let copy = |record: Stored| Copy {
-        reads: broker.reads.of(reader(group, &record), record.offset, record.stored_ms),
+        reads: reads_of(broker, group, &record),
         due_ms: record.due_ms(&broker.delay_levels),
         is_dead_letter: record.position != message.position && record.topic.starts_with(DLQ_PREFIX),
         is_pop_retry: pop::popped_topic(group, &record.topic).is_some(),
@@ -95,8 +95,15 @@ pub(super) fn trace(
     Ok(GroupTrace { group: group.to_owned(), is_online, steps: facts.steps(), fate: facts.fate() })
 }
 
-fn reader<'a>(group: &'a str, record: &'a Stored) -> Reader<'a> {
-    Reader { group, topic: &record.topic, queue_id: record.queue_id }
+/// What this process remembers. The tables also know the skips from before its time.
+fn reads_of(broker: &Broker, group: &str, record: &Stored) -> Vec<(i64, Read)> {
+    let Stored { ref topic, queue_id, offset, stored_ms, .. } = *record;
+    let mut reads = broker.reads.of(Reader { group, topic, queue_id }, offset, stored_ms);
+    if reads.is_empty() {
+        let skipped = broker.catalog.read(|progress| progress.skipped(group, topic, queue_id, offset));
+        reads.extend(skipped.map(|reason| (stored_ms, Read::Skipped(reason))));
+    }
+    reads
 }
 
 fn wants(subscription: &SubscriptionData, message: &Stored) -> Option<bool> {

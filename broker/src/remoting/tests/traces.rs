@@ -92,6 +92,24 @@ async fn a_pulled_message_waits_and_is_consumed_only_by_its_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_skipped_message_stays_skipped_after_a_restart_until_its_group_goes_back() {
+    let broker = start().await;
+    for id in ["a", "b"] {
+        order(&broker, id, &[]).await;
+    }
+    trace(&broker, "b").await;
+    broker.commit("T", 0, 0).await;
+    reset(&broker, 2);
+    reset(&broker, 1);
+    broker.pull("T", 1, "*", DEADLINE).await;
+    broker.commit("T", 0, 2).await;
+    let broker = start_on(broker.stop().await).await;
+    let skipped = Fate::Skipped { reason: SkipReason::Reset };
+    assert_eq!([fate(&broker, "a").await, fate(&broker, "b").await], [skipped, Fate::Passed]);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_message_is_followed_to_its_dead_letter_and_beyond() {
     let broker = start().await;
     order(&broker, "a", &[]).await;
