@@ -17,7 +17,9 @@ use auth::Directory;
 use deleted_topics::DeletedTopic;
 use groups::{GroupFact, GroupTable};
 use holds::Hold;
-use proto::body::{DataVersion, MessageRequestMode, MessageRequestModeTable, SetState, SubscriptionGroupConfig, TopicConfig};
+use proto::body::{
+    DataVersion, MessageRequestMode, MessageRequestModeTable, SetState, SubscriptionGroupConfig, TopicConfig,
+};
 use proto::topic::{group_of, is_system_topic};
 use proto::{Epoch, Offset};
 use std::sync::Arc;

@@ -65,8 +65,15 @@ impl TopicTable {
             config.topic_name.clone_from(&name);
             (Arc::from(name), Topic { config: Arc::new(config), created: 0 })
         };
-        let TopicFile { data_version: version, topic_config_table, being_deleted, deleted_below, deleted, holds, other_sets } =
-            file;
+        let TopicFile {
+            data_version: version,
+            topic_config_table,
+            being_deleted,
+            deleted_below,
+            deleted,
+            holds,
+            other_sets,
+        } = file;
         let topics = topic_config_table.into_iter().map(entry).collect();
         TopicTable { version, topics, being_deleted, deleted_below, deleted, holds, other_sets }
     }

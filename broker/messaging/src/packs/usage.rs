@@ -47,7 +47,12 @@ pub fn measure(broker: &Broker, topics: &BTreeSet<Arc<str>>, full_disk: Option<u
         let packs = |is_local| table.of(topic).filter(move |it| counts(it) && it.history.is_none() == is_local);
         TopicStorage {
             topic: topic.to_string(),
-            log_bytes: broker.queues.local_ids(topic).into_iter().map(|id| log_bytes(broker.queues.get(topic, id), 0)).sum(),
+            log_bytes: broker
+                .queues
+                .local_ids(topic)
+                .into_iter()
+                .map(|id| log_bytes(broker.queues.get(topic, id), 0))
+                .sum(),
             local_pack_bytes: packs(true).map(|it| it.bytes).sum(),
             archived_pack_bytes: packs(false).map(|it| it.bytes).sum(),
             reserve_hours: config.and_then(attributes::reserved_ms).map(|it| it / attributes::HOUR_MS),

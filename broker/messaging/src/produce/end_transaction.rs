@@ -17,10 +17,10 @@ use ha::Ack;
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::message::{Message, Record, parse_offset_message_id, sys_flag};
-use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
+use proto::topic::{PARKED_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
 use proto::{Offset, properties};
 use std::time::Duration;
-use store::{LogSlice, Store, StoreError};
+use store::{LogSlice, StoreError};
 
 /// Longest wait until the half queue has a message.
 const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
@@ -153,9 +153,9 @@ fn require_confirmed(broker: &Broker, ack: Ack) -> Result<(), OperationError> {
 /// Answers the end of a transaction that is not open. A commit fails if a master may have closed it undecided.
 fn ended_before(broker: &Broker, request: &TransactionEnd, end: CommitOrRollback) -> Result<(), OperationError> {
     use CommitOrRollback::{Commit, Rollback};
-    let (config, store) = (&broker.live(), &broker.store);
     // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
-    let recorded = with_half(config, store.record_at(request.position), request, |it| recorded_end(config, store, it))?;
+    let half = broker.store.record_at(request.position);
+    let recorded = with_half(&broker.live(), half, request, |half| recorded_end(broker, half))?;
     let contradiction = match (end, recorded) {
         (Commit, Some(Rollback) | None) if transactions::may_be_given_up(broker, request.position) => {
             return Err(given_up(request));
@@ -175,22 +175,25 @@ fn ended_before(broker: &Broker, request: &TransactionEnd, end: CommitOrRollback
 
 /// How a transaction has ended. An op entry does not say that, so this looks for the committed message. `None` if the
 /// index cannot tell.
-fn recorded_end(config: &Config, store: &Store, half: &Record<'_>) -> Result<Option<CommitOrRollback>, OperationError> {
+fn recorded_end(broker: &Broker, half: &Record<'_>) -> Result<Option<CommitOrRollback>, OperationError> {
     let [topic, key] = [properties::REAL_TOPIC, properties::UNIQ_KEY].map(|it| properties::get(half.properties, it));
-    let Some((topic, key)) = topic.zip(key).filter(|_| config.message_index_enable) else { return Ok(None) };
-    let found = store.query(topic, key, MAX_EQUAL_IDS, usize::MAX, 0..=i64::MAX)?;
+    let Some((topic, key)) = topic.zip(key).filter(|_| broker.config.message_index_enable) else { return Ok(None) };
     // A half message that was moved has had several places, and keeps its birth.
     let is_commit = |it: Record<'_>| {
         it.sys_flag & sys_flag::TRANSACTION_MASK == sys_flag::TRANSACTION_COMMIT
             && (it.prepared_transaction_offset == half.physical_offset || it.born_timestamp == half.born_timestamp)
     };
-    if found.messages.iter().any(|it| Record::decode(it).is_ok_and(is_commit)) {
-        return Ok(Some(CommitOrRollback::Commit));
+    let mut has_seen_all = true;
+    for topic in [topic, PARKED_TOPIC] {
+        let found = broker.queues.local_by_key(topic, key, MAX_EQUAL_IDS, usize::MAX, 0..=i64::MAX)?;
+        if found.messages.iter().any(|it| Record::decode(it).is_ok_and(is_commit)) {
+            return Ok(Some(CommitOrRollback::Commit));
+        }
+        if let Some(why) = found.why_behind() {
+            return Err(OperationError::Busy(why));
+        }
+        has_seen_all &= !found.is_incomplete && found.messages.len() < MAX_EQUAL_IDS;
     }
-    if let Some(why) = found.why_behind() {
-        return Err(OperationError::Busy(why));
-    }
-    let has_seen_all = !found.is_incomplete && found.messages.len() < MAX_EQUAL_IDS;
     Ok(has_seen_all.then_some(CommitOrRollback::Rollback))
 }
 

@@ -9,6 +9,7 @@ use crate::error::ChangeError;
 use crate::waiting::GroupQueue;
 use crate::waiting::pop::retry_topics;
 use catalog::attributes::{self, Attributes, HOUR_MS};
+use catalog::groups::declared_since;
 use catalog::holds::{FirstOffsets, Hold, lower};
 use catalog::{Change, Settings};
 use node::clock::wall_ms;
@@ -40,7 +41,15 @@ pub(super) fn with_holds(broker: &Broker, mut changes: Vec<Change>) -> Vec<Chang
     let freed = changes.iter().flat_map(|change| match change {
         Change::PutTopic(wanted) => of_topic(&wanted.topic_name, &wanted.attributes),
         Change::SetAttributes(topic, wanted) => of_topic(topic, wanted),
-        Change::RemoveGroup(group) => unread_of_group(broker, &settings, group, broker.catalog.topics_of(group)),
+        Change::PutGroup(wanted) => {
+            let mut dropped = declared_topics(&settings, &wanted.group_name);
+            dropped.retain(|topic| declared_since(wanted, topic).is_none());
+            unread_of_group(broker, &settings, &wanted.group_name, dropped)
+        }
+        Change::RemoveGroup(group) => {
+            let topics = &broker.catalog.topics_of(group) | &declared_topics(&settings, group);
+            unread_of_group(broker, &settings, group, topics)
+        }
         _ => Vec::new(),
     });
     let hold = hold(broker, freed.collect());
@@ -105,6 +114,7 @@ fn freed_by_attributes(broker: &Broker, settings: &Settings, topic: &str, wanted
     }
     if attributes::expires_unread(&wanted) && !attributes::expires_unread(present) {
         let mut readers = broker.catalog.groups_of(topic);
+        readers.extend(settings.groups.declared_for(topic).map(str::to_owned));
         readers.retain(|group| is_reader(broker, settings, group));
         // So it is with dead letters that no group reads.
         if readers.is_empty() && group_of(topic).is_some() {
@@ -132,13 +142,20 @@ fn unread_of_group(
     mut topics: BTreeSet<String>,
 ) -> Vec<(String, FirstOffsets)> {
     let reads = is_reader(broker, settings, group);
-    topics.retain(|topic| reads && !light_queue::is_light(topic) && broker.catalog.has_offsets(group, topic));
+    let declared = declared_topics(settings, group);
+    let is_owed = |topic: &String| broker.catalog.has_offsets(group, topic) || declared.contains(topic);
+    topics.retain(|topic| reads && !light_queue::is_light(topic) && is_owed(topic));
     topics.retain(|topic| !queues::expires_unread(settings, topic));
     let own = topics.iter().filter(|topic| group_of(topic).is_none());
     let retries: Vec<_> =
         own.flat_map(|it| retry_topics(broker, group, it).into_iter().chain([retry_topic(group)])).collect();
     topics.extend(retries);
     topics.into_iter().map(|topic| (topic.clone(), unread(broker, group, &topic))).collect()
+}
+
+fn declared_topics(settings: &Settings, group: &str) -> BTreeSet<String> {
+    let topics = settings.groups.get(group).and_then(|group| group.topics.as_ref());
+    topics.into_iter().flatten().map(|(topic, _)| topic.clone()).collect()
 }
 
 fn unread(broker: &Broker, group: &str, topic: &str) -> FirstOffsets {

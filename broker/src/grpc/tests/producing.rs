@@ -139,7 +139,7 @@ async fn equal_messages_of_nodes_worker_threads_are_all_stored() {
             send(&worker, [message(language, |_| {})]).await;
         }
         broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-        let found = broker.broker().store.query("T", language, 8, usize::MAX, 0..=i64::MAX).unwrap();
+        let found = broker.broker().queues.local_by_key("T", language, 8, usize::MAX, 0..=i64::MAX).unwrap();
         assert_eq!(found.messages.len(), copies, "{language}");
     }
     broker.stop().await;

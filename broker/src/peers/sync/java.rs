@@ -144,7 +144,8 @@ pub(super) async fn poll_java(
     }
     let (data_version, topic_config_table) = (topics.data_version, topics.topic_config_table);
     let (deleted, holds) = (Arc::new(deleted), Arc::default());
-    let topics = TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted, holds, other_sets };
+    let topics =
+        TopicFile { data_version, topic_config_table, being_deleted, deleted_below, deleted, holds, other_sets };
     let settings = SyncBody {
         topics: (!same_topics || is_lost).then_some(topics),
         groups: (!same_groups || is_lost).then_some(groups),
