@@ -76,7 +76,7 @@ fn command_lines(scene: &Scene) -> impl Iterator<Item = String> {
     // both tools run do not have them.
     scene.lines().into_iter().chain([
         format!("updateBrokerConfig -c {CLUSTER_NAME} -k fileReservedTime -v 72"),
-        format!("createUser -c {CLUSTER_NAME} -u shop -p old --allow Topic:orders"),
+        format!("createUser -c {CLUSTER_NAME} -u shop -p old --allow Topic:orders,Group:shop"),
         format!("updateUser -c {CLUSTER_NAME} -u shop -p new --keepOldPassword"),
     ])
 }

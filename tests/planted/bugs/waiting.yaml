@@ -21,8 +21,8 @@
   test: remoting::tests::transactions::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
   edits:
     - file: broker/messaging/src/produce/end_transaction.rs
-      sound: '!transactions::may_be_given_up(broker, position)'
-      faulty: 'true'
+      sound: 'transactions::may_be_given_up(broker, request.position)'
+      faulty: 'false'
 
 - name: ChangedHalfMessageIsCommitted
   what: a half message that the disk has changed gets a new checksum

@@ -5,8 +5,8 @@
 //! 1. Each set refuses sends by the old layout, and *closes* it: it records where its queues end.
 //! 2. A message group moves to its new queue once its old set has closed. So none of its later messages can reach the
 //!    old queue.
-//! 3. A pull or an ordered pop stops at these ends until all sets have recorded that its group has *finished* theirs. So
-//!    the new queue delivers nothing while an earlier message waits elsewhere.
+//! 3. A pull or an ordered pop stops at these ends until all sets have recorded that its group has *finished* theirs.
+//!    So the new queue delivers nothing while an earlier message waits elsewhere.
 //!
 //! The sets record that in the group's entry, so the topic's entry does not grow with its groups.
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 /// What was not used is saved for this long, in ms.
 const BURST_MS: i128 = 1_000;
 
-/// Whether a relay repeats a send. One that was stored has passed the limit, and must not be refused now. So repeats may
-/// borrow a further burst, which is all that a forged mark gains.
+/// Whether a relay repeats a send. One that was stored has passed the limit, and must not be refused now. So repeats
+/// may borrow a further burst, which is all that a forged mark gains.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
     First,

@@ -13,9 +13,13 @@ use proto::forward::LogPosition;
 use proto::message::{Message, Record, offset_message_id};
 use proto::topic::{RETRY_PREFIX, TRANS_HALF_TOPIC};
 use proto::{Epoch, Offset, properties};
+use smallvec::SmallVec;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use store::{Appended, Fingerprint, LogSlice, PutError};
+
+/// A full pipeline of single messages is looked up without an allocation.
+const USUAL_MESSAGES: usize = 32;
 
 /// What a producer is told about its messages.
 pub struct Accepted {
@@ -109,7 +113,8 @@ fn store_together(
         }
         // Ask this first: within one epoch the log of a master is not cut.
         let epoch = *only.insert(broker.store.open_epoch(only).map_err(failure)?);
-        let fingerprints: PerSend<_> = messages.iter().map(|it| broker.store.fingerprint(it)).collect();
+        let fingerprints: SmallVec<_, USUAL_MESSAGES> =
+            messages.iter().map(|it| broker.store.fingerprint(it)).collect();
         let recent = broker.store.recent_messages(broker.config.deduplication_window_messages);
         if let [send] = sends {
             let copies = first_copies(broker, &recent, messages, &fingerprints, send.evidence, send.encoded.has_queue);
