@@ -405,7 +405,8 @@ impl Pull {
         (!broadcasting).then(|| broker.long_polling.replace(reader))
     }
 
-    /// Tells a consumer where an operator has moved its group, or where lost messages begin. `None` if it may read at `offset`.
+    /// Tells a consumer where an operator has moved its group, or where lost messages begin. `None` if it may read at
+    /// `offset`.
     fn moved(&self, broker: &Broker, offset: i64) -> Option<Pulled> {
         let PullRequest { group, topic, queue_id, .. } = &self.request;
         let read_from = broker.catalog.edit(|progress| progress.read_from(group, topic, *queue_id, offset));
