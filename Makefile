@@ -47,7 +47,7 @@ build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
-.PHONY: test-long second-tier large book dev picture dist image dist-test packed-program versus elections operations
+.PHONY: test-long second-tier large book dev picture dist image dist-test packed-program versus elections operations sim-operations
 
 define HELP
 Run
@@ -64,7 +64,7 @@ Test
   test-long     the second tier, and then each of the following, for some hours:
     sim           simulated clusters (SEEDS=1000 SEED=1, or SCHEDULE='seed 17')
     chaos         faults at random on real processes, as root (MINUTES=10 SEED=7)
-    operations    the manual's commands in any order (SEEDS=100 SEED=1, or STEPS='Expire; Consume')
+    operations    the manual's commands in any order (SEEDS=100 SEED=1, or STEPS='Expire; Consume'; also sim-operations)
     large         20 GB through packs, and a million first messages, on optimized programs
     interop-long  RocketMQ's own programs and further SDKs (ONLY=name)
     upgrade       from the last release, under load (RELEASE=commit; also release-fixtures)
@@ -129,7 +129,7 @@ test interop-long: on-linux lint-tools
 
 # One after another, because each needs the machine. A failure does not keep the others from running.
 test-long:
-	@$(MAKE) --no-print-directory -j1 --keep-going second-tier sim chaos operations large interop-long upgrade model fuzz mutants regressions dist-test
+	@$(MAKE) --no-print-directory -j1 --keep-going second-tier sim sim-operations chaos operations large interop-long upgrade model fuzz mutants regressions dist-test
 
 # Measures the tables of Java clients and gRPC SDKs in docs/BENCHMARKS.md, with RocketMQ's servers for comparison. With RUNS=20 it takes more than a quarter of an hour.
 # ROW=name or ROW=sdk measures a part. ROW=host measures the loss of whole hosts instead, as root; tests/interop/host_loss.rs has its options.
@@ -158,12 +158,14 @@ lint: lint-tools
 chaos: programs
 	BATON_CHAOS_MINUTES=$(or $(MINUTES),10) BATON_CHAOS_SEED=$(SEED) BATON_CHAOS_CONTROL=$(CONTROL) cargo test -p baton-tests --test chaos faults_at_random -- --nocapture
 
-# A seed takes some ten seconds. SHRINK=0 reports a failure at once, and SECONDS=10 shortens the wait for a message.
-# BATON_PROGRAMS=folder tries the programs of another release.
-operations: export BATON_OPERATIONS_STEPS = $(STEPS)
+# A seed takes some ten seconds on real processes. SHRINK=0 reports a failure at once, and SECONDS=10 shortens the wait for
+# a message. BATON_PROGRAMS=folder tries the programs of another release.
+WITH_STEPS = BATON_OPERATIONS_STEPS='$(STEPS)' BATON_OPERATIONS_SEED=$(SEED) BATON_OPERATIONS_SHRINK=$(SHRINK) BATON_OPERATIONS_SECONDS=$(SECONDS)
 operations: programs
-	BATON_OPERATIONS_SEEDS=$(or $(SEEDS),100) BATON_OPERATIONS_SEED=$(SEED) BATON_OPERATIONS_SHRINK=$(SHRINK) BATON_OPERATIONS_SECONDS=$(SECONDS) \
-		cargo test -p baton-tests --test operations no_order -- --nocapture
+	$(WITH_STEPS) BATON_OPERATIONS_SEEDS=$(or $(SEEDS),100) cargo test -p baton-tests --test operations no_order_of -- --nocapture
+
+sim-operations: tools
+	@export $(WITH_STEPS) BATON_OPERATIONS_SEEDS=$(or $(SEEDS),1000) && $(XTASK) optimized --test sim no_order_of -- --nocapture
 
 # Each of the million messages creates a queue, for which a disk would take an hour and more.
 large: export BATON_PROGRAMS = $(TARGET)/release

@@ -1,106 +1,21 @@
-//! An operator gives the manual's commands in any order, beside messages of each kind and one fault at a time.
-//!
-//! `step` draws the steps of a seed. `run` carries each out on real processes (`site`, `clients`), and compares the
-//! result with the `model`. A failure is shrunk to the steps that it needs, and printed as a command that plays them.
-//!
-//! A new command needs its [`Step`], its rule in the model, and its arm in `run`.
+//! The operator of `baton_tests::operations`, on real processes and with the real tools.
 
-mod clients;
-mod model;
-mod run;
-mod site;
-mod step;
+mod processes;
 
-use baton_tests::{SECOND, TIMEOUT};
-use std::sync::Mutex;
-use std::time::Duration;
-use step::Step;
-
-/// Seeds that run at a time. Each mostly waits for its servers.
-const PARALLEL_SEEDS: usize = 3;
-/// A step that misses a message waits this long while a failure is shrunk, because that takes dozens of runs.
-const SHRINKING_TIMEOUT: Duration = SECOND.saturating_mul(6);
-
-fn setting(name: &str) -> Option<String> {
-    std::env::var(format!("BATON_OPERATIONS_{name}")).ok().filter(|value| !value.is_empty())
-}
-
-fn number(name: &str) -> Option<u64> {
-    setting(name).map(|text| text.parse().unwrap_or_else(|_| panic!("{name}={text}: want a number")))
-}
-
-/// The wait for something that has to happen.
-fn timeout() -> Duration {
-    number("SECONDS").map_or(TIMEOUT, Duration::from_secs)
-}
-
-/// Leaves out ever smaller runs of steps, for as long as `fails` holds.
-fn shrink<T: Clone>(mut steps: Vec<T>, mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
-    let mut length = steps.len();
-    while length > 1 {
-        length = length.div_ceil(2);
-        let mut end = steps.len();
-        while end > 0 {
-            let start = end.saturating_sub(length);
-            let shorter = [&steps[..start], &steps[end..]].concat();
-            if fails(&shorter) {
-                steps = shorter;
-            }
-            end = start;
-        }
-    }
-    steps
-}
-
-/// What to print about a seed that fails.
-fn report(seed: u64) -> Option<String> {
-    let steps = step::draw(seed);
-    let failure = run::play(&steps, timeout()).err()?;
-    let mut steps = steps[..failure.steps].to_vec();
-    if number("SHRINK") != Some(0) {
-        steps = shrink(steps, |steps| run::play(steps, SHRINKING_TIMEOUT).is_err_and(|it| it.rule == failure.rule));
-    }
-    Some(format!("seed {seed}: {failure}\n    make operations STEPS='{}'", step::to_text(&steps)))
-}
-
-fn check_seeds(seeds: std::ops::Range<u64>) {
-    let (count, left, reports) = (seeds.end - seeds.start, Mutex::new(seeds), Mutex::new(Vec::new()));
-    let next = || left.lock().expect("no thread has panicked").next();
-    let work = || {
-        while let Some(seed) = next() {
-            let report = report(seed).inspect(|report| println!("{report}"));
-            reports.lock().expect("no thread has panicked").extend(report);
-        }
-    };
-    std::thread::scope(|scope| (0..PARALLEL_SEEDS).for_each(|_| drop(scope.spawn(work))));
-    let failed = reports.into_inner().expect("no thread has panicked").len();
-    assert_eq!(failed, 0, "of {count} seeds have failed");
-    println!("{count} seeds have passed");
-}
-
-#[track_caller]
-fn play(text: &str) {
-    let steps: Vec<Step> = step::parse(text).unwrap_or_else(|why| panic!("{why}"));
-    run::play(&steps, timeout()).unwrap_or_else(|failure| panic!("{failure}"));
-}
+use baton_tests::operations;
+use processes::Processes;
 
 #[test]
 fn no_order_of_commands_loses_a_message() {
-    let first = number("SEED").unwrap_or(1);
-    match setting("STEPS") {
-        Some(steps) => play(&steps),
-        None => check_seeds(first..first + number("SEEDS").unwrap_or(3)),
-    }
-}
-
-#[test]
-fn a_failure_shrinks_to_the_steps_that_it_needs() {
-    assert_eq!(shrink(Vec::from_iter(0..40), |steps| steps.contains(&7) && steps.contains(&31)), [7, 31]);
+    operations::check_seeds::<Processes>(3);
 }
 
 /// Slips that span several sets or need a tool. Those within one broker are in `broker/remoting/tests`.
 mod slips {
-    use super::play;
+    #[track_caller]
+    fn play(steps: &str) {
+        baton_tests::operations::play::<super::Processes>(steps);
+    }
 
     #[test]
     fn an_undeleted_topic_has_its_retention_although_it_was_created_again() {

@@ -7,6 +7,7 @@ mod archives;
 mod clients;
 mod damage;
 mod end;
+mod operations;
 mod operator;
 mod processes;
 mod stores;

@@ -21,6 +21,7 @@ pub mod load;
 pub mod logs;
 pub mod mqadmin;
 pub mod netns;
+pub mod operations;
 pub mod process;
 pub mod proxy;
 pub mod queries;

@@ -37,7 +37,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("baton-elections", &["proto", "controller", "ha"]),
     ("baton-preload", &[]),
     ("xtask", &[]),
-    ("baton-sim", &["archive", "catalog", "proto", "node", "controller", "store", "ha", "forwarding", "broker"]),
+    (
+        "baton-sim",
+        &["archive", "catalog", "proto", "node", "controller", "store", "ha", "forwarding", "broker", "baton-tests"],
+    ),
     ("baton-fuzz", &["proto", "node", "namesrv", "store", "ha", "broker"]),
 ];
 

@@ -106,3 +106,5 @@ declaration:
   passwordSecret: ""
   # Also removes the topics, groups and users that are not listed.
   prune: false
+  # Also makes the changes that shorten a retention, let unread messages expire, or end an order.
+  acceptLosses: false

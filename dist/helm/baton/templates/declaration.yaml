@@ -38,7 +38,7 @@ spec:
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
           imagePullPolicy: {{ quote .Values.image.pullPolicy }}
           command: [baton, apply, -f, /etc/baton/config/cluster.yaml, --cluster, {{ quote .Values.clusterName }}]
-          args: {{ .Values.declaration.prune | ternary (list "--prune") list | toJson }}
+          args: {{ list (and .Values.declaration.prune "--prune") (and .Values.declaration.acceptLosses "--accept-losses") | compact | toJson }}
           env:
             - {name: BATON_PROFILE, value: /etc/baton/config/profile.yml}
             {{- with $secrets.users }}

@@ -1,19 +1,19 @@
 //! The servers of a run, the operator's tools, and what hosts and disks do to them.
 
-use crate::clients::{Answered, Client};
-use crate::step::{Damage, Set};
 use baton_tests::cluster::{CLUSTER_NAME, Node};
+use baton_tests::operations::{self, Answered, ClusterFile, Damage, LOG_FILE_BYTES, QUEUES, Set, Site, Step};
 use baton_tests::process::binary;
+use baton_tests::wire::Connection;
 use baton_tests::{Cluster, ClusterSpec, TIMEOUT, holds_within, java, logs, queries, record, wait_for, wait_until};
+use proto::remoting::Frame;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
-/// The topic whose messages fill the log's newest file. It has no group.
-pub const FILLER: &str = "filler";
-const FILE_BYTES: usize = 64 << 10;
 /// Longer than the default `fileReservedTime`.
 const AGE: Duration = Duration::from_secs(100 * 3600);
 /// Files that have not begun to go by then have a reason to stay. A later expiry is as right for the model.
@@ -21,7 +21,9 @@ const EXPIRY: Duration = Duration::from_millis(600);
 /// The replica of the set A whose disk is bad. So the other two copies are always intact.
 const DAMAGED: usize = 2;
 
-pub struct Site {
+pub struct Processes {
+    /// To the masters, until the next fault or failed call.
+    connections: BTreeMap<Set, Connection>,
     /// Ends before the cluster removes its folder.
     second: Option<Node>,
     cluster: Cluster,
@@ -32,11 +34,17 @@ pub struct Site {
 fn keys() -> Vec<String> {
     let hours = Vec::from_iter((0..24).map(|hour| format!("{hour:02}"))).join(";");
     let often = ["cleanResourceInterval=50", "messageDelayLevel=1s"].map(str::to_owned);
-    [format!("mappedFileSizeCommitLog={FILE_BYTES}"), format!("deleteWhen={hours}")].into_iter().chain(often).collect()
+    [format!("mappedFileSizeCommitLog={LOG_FILE_BYTES}"), format!("deleteWhen={hours}")]
+        .into_iter()
+        .chain(often)
+        .collect()
 }
 
-impl Site {
-    pub fn start(has_archive: bool) -> Site {
+impl Site for Processes {
+    const TARGET: &str = "operations";
+    const HAS_TOOLS: bool = true;
+
+    fn start(has_archive: bool) -> Processes {
         let archive = has_archive.then(|| tempfile::tempdir().expect("temporary folder"));
         let mut broker_keys = keys();
         if let Some(folder) = &archive {
@@ -44,46 +52,135 @@ impl Site {
             broker_keys.extend(["tieredStorageLevel=NOT_IN_DISK", "tieredStoreGroupCommitTimeout=300"].map(Into::into));
         }
         let cluster = Cluster::start(ClusterSpec { broker_keys, ..ClusterSpec::one_controller() });
-        Site { second: None, cluster, _archive: archive }
+        Processes { connections: BTreeMap::new(), second: None, cluster, _archive: archive }
     }
 
+    fn supports(_: Step) -> bool {
+        true
+    }
+
+    fn call(&mut self, set: Set, request: Frame) -> Answered<Frame> {
+        let mut connection = match self.connections.remove(&set) {
+            Some(connection) => connection,
+            None => Connection::open(&self.master(set)?, TIMEOUT).map_err(|error| error.to_string())?,
+        };
+        let answer = connection.call(request, TIMEOUT).map_err(|error| error.to_string())?;
+        self.connections.insert(set, connection);
+        Ok(answer)
+    }
+
+    fn command(&mut self, command: operations::Command<'_>, _: &[Set]) -> Answered<()> {
+        use operations::Command::*;
+        let line = match command {
+            Apply { file, prunes, accepts_losses } => {
+                let options = [prunes.then_some("--prune"), accepts_losses.then_some("--accept-losses")];
+                return self.apply(&file, options.into_iter().flatten());
+            }
+            UpdateTopic { topic, changes } => {
+                format!("updateTopic -c CLUSTER -t {topic} -r {QUEUES} -w {QUEUES} --attributes={changes}")
+            }
+            DeleteTopic(topic) => format!("deleteTopic -c CLUSTER -t {topic}"),
+            UndeleteTopic(topic) => format!("undeleteTopic -c CLUSTER -t {topic}"),
+            DeleteGroup(group) => format!("deleteSubGroup -c CLUSTER -g {group}"),
+            Skip { group, topic } => format!("skipAccumulatedMessage -g {group} -t {topic}"),
+            Rewind { group, topic } => format!("resetOffsetByTime -g {group} -t {topic} -s 1"),
+            DeleteOffsets { group, topic } => format!("deleteConsumerOffset -g {group} -t {topic}"),
+            RestoreTopic { topic, to } => format!("restoreTopic -b {} -t {topic} --to {to}", self.wait_archived()?),
+            RetireSet => {
+                self.mqadmin(&format!("retireSet -b {} -r 1s -w 30s -u -e", Set::B.name()))?;
+                self.strike(Step::StopSet);
+                return Ok(());
+            }
+        };
+        self.mqadmin(&line).map(drop)
+    }
+
+    fn strike(&mut self, step: Step) {
+        self.connections.clear();
+        match step {
+            Step::StopSet => self.stop_second(),
+            Step::KillMaster => self.kill_master(),
+            Step::Damage(damage) => self.damage(damage),
+            _ => self.start_second(),
+        }
+    }
+
+    fn age_files(&mut self) {
+        self.cluster.wait_equal_logs();
+        let running = || self.cluster.brokers.iter().chain(&self.second).filter(|node| node.runs());
+        let files = || Vec::from_iter(running().flat_map(|node| logs::files(&node.commit_log())).map(|it| it.1));
+        for node in running() {
+            let end = wait_for("a replica names its log's end", TIMEOUT, || queries::log_end(&node.address));
+            for (_, path) in logs::files(&node.commit_log()).iter().filter(|it| it.0 + (LOG_FILE_BYTES as i64) < end) {
+                // The broker may delete the file at this moment.
+                let _ = File::options().write(true).open(path).and_then(|it| it.set_modified(SystemTime::now() - AGE));
+            }
+        }
+        while let before = files()
+            && holds_within(EXPIRY, || files() != before)
+        {}
+    }
+
+    fn now_ms(&self) -> i64 {
+        SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as i64
+    }
+
+    fn pause(&mut self) {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+impl Processes {
     /// The master that the nameserver names.
-    pub fn master(&self, set: Set) -> Answered<String> {
+    fn master(&self, set: Set) -> Answered<String> {
         let master = queries::master_address(self.cluster.nameserver(), CLUSTER_NAME, set.name());
         master.ok_or_else(|| format!("the nameserver knows no master of {}", set.name()))
     }
 
-    pub fn client(&self, set: Set) -> Answered<Client> {
-        Client::open(set, &self.master(set)?)
+    /// Returns the master of the set A, once its archive has this moment.
+    fn wait_archived(&self) -> Answered<String> {
+        let (master, moment) = (self.master(Set::A)?, self.now_ms());
+        wait_until("the archive has caught up", TIMEOUT, || {
+            let printed = self.cluster.mqadmin_by_nameserver(&["archiveStatus", "-b", &master, "-o", "json"]).stdout;
+            let status: Value = serde_json::from_slice(&printed).unwrap_or_default();
+            status.get(0).unwrap_or(&status)["newestMs"].as_i64() > Some(moment)
+        });
+        Ok(master)
     }
 
-    pub fn mqadmin(&self, line: &str) -> Answered<String> {
+    fn mqadmin(&self, line: &str) -> Answered<String> {
         self.cluster.mqadmin_line(&line.replace("CLUSTER", CLUSTER_NAME))
     }
 
-    pub fn apply(&self, file: &str, options: &[&str]) -> Answered<String> {
+    fn apply<'a>(&self, file: &ClusterFile, options: impl Iterator<Item = &'a str>) -> Answered<()> {
+        let topic = |(name, attributes): (&&str, &BTreeMap<String, String>)| {
+            let mut attributes = attributes.clone();
+            json!({ "name": name, "type": attributes.remove("message.type"), "queues": QUEUES, "attributes": attributes })
+        };
+        let groups = Vec::from_iter(file.groups.iter().map(|name| json!({ "name": name })));
+        let file = json!({ "topics": Vec::from_iter(file.topics.iter().map(topic)), "groups": groups }).to_string();
         let path = self.cluster.folder().join("cluster.yaml");
         fs::write(&path, file).expect("a file in the run's folder");
         let mut baton = Command::new(binary("baton"));
         baton.args(["apply", "-n", self.cluster.nameserver(), "-f"]).arg(path).args(options);
         let ended = baton.env_remove("ROCKETMQ_HOME").output().expect("baton runs");
-        if ended.status.success() { Ok(java::text(&ended)) } else { Err(java::text(&ended)) }
+        if ended.status.success() { Ok(()) } else { Err(java::text(&ended)) }
     }
 
-    pub fn start_second(&mut self) {
+    fn start_second(&mut self) {
         let keys = keys();
         let prepare =
             || self.cluster.prepare_replica("second", Set::B.name(), &Vec::from_iter(keys.iter().map(|it| &**it)));
         self.second.get_or_insert_with(prepare).start();
-        wait_until("the second set serves", TIMEOUT, || self.client(Set::B).is_ok());
+        wait_until("the second set serves", TIMEOUT, || self.master(Set::B).is_ok());
     }
 
-    pub fn stop_second(&mut self) {
+    fn stop_second(&mut self) {
         self.second.as_mut().expect("a second set").stop();
-        wait_until("the nameserver forgets the second set", TIMEOUT, || self.client(Set::B).is_err());
+        wait_until("the nameserver forgets the second set", TIMEOUT, || self.master(Set::B).is_err());
     }
 
-    pub fn kill_master(&mut self) {
+    fn kill_master(&mut self) {
         let (before, master) = (self.cluster.wait_whole(), self.cluster.wait_master());
         self.cluster.brokers[master].kill();
         self.cluster.wait_master_after(before.master_epoch);
@@ -97,32 +194,8 @@ impl Site {
         });
     }
 
-    /// Closes the newest file of each log, makes all closed files old, and waits while they go.
-    pub fn expire(&self, sets: &[Set]) -> Answered<()> {
-        for set in sets {
-            let mut client = self.client(*set)?;
-            for _ in 0..3 {
-                client.call(queries::send_request(FILLER, 0, vec![b'.'; FILE_BYTES * 2 / 5]), &[queries::OK])?;
-            }
-        }
-        self.cluster.wait_equal_logs();
-        let running = || self.cluster.brokers.iter().chain(&self.second).filter(|node| node.runs());
-        let files = || Vec::from_iter(running().flat_map(|node| logs::files(&node.commit_log())).map(|it| it.1));
-        for node in running() {
-            let end = wait_for("a replica names its log's end", TIMEOUT, || queries::log_end(&node.address));
-            for (_, path) in logs::files(&node.commit_log()).iter().filter(|it| it.0 + (FILE_BYTES as i64) < end) {
-                // The broker may delete the file at this moment.
-                let _ = File::options().write(true).open(path).and_then(|it| it.set_modified(SystemTime::now() - AGE));
-            }
-        }
-        while let before = files()
-            && holds_within(EXPIRY, || files() != before)
-        {}
-        Ok(())
-    }
-
     /// Damages one copy while its replica is stopped, and makes that replica the master.
-    pub fn damage(&mut self, damage: Damage) {
+    fn damage(&mut self, damage: Damage) {
         self.cluster.wait_equal_logs();
         // A slave takes its master's tables, so those of the replica that starts first matter.
         let stopped = if damage == Damage::Offsets { vec![0, 1, DAMAGED] } else { vec![DAMAGED] };

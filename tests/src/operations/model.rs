@@ -3,7 +3,7 @@
 //! A message has to stay while it is young, or has a reason: a group is owed it, its topic is reserved, or a command
 //! has freed it lately. The model never says that a message has to go.
 
-use crate::step::{GROUPS, Group, Kind, Retention, Set, Step, TOPICS, Topic};
+use super::step::{GROUPS, Group, Kind, Retention, Set, Step, TOPICS, Topic};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub type Id = u32;

@@ -1,17 +1,17 @@
 //! Carries steps out, and compares what comes of them with the model.
 
-use crate::clients::{Answered, QUEUES, Sent, Verdict, id_of};
-use crate::model::{Attributes, Id, Life, Message, Model, SecondSet};
-use crate::site::{FILLER, Site};
-use crate::step::{self, End, GROUPS, Group, Kind, Set, Step, TOPICS, Topic};
-use baton_tests::ask_within;
-use baton_tests::record::Record;
+use super::clients::{Client, Sent, Verdict, id_of};
+use super::model::{Attributes, Id, Life, Message, Model, SecondSet};
+use super::site::{Answered, ClusterFile, Command, FILLER, LOG_FILE_BYTES, Site};
+use super::step::{self, End, GROUPS, Group, Kind, Set, Step, TOPICS, Topic};
+use crate::queries;
+use crate::record::Record;
 use proto::header::EndTransactionRequest;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Messages of one step, of which a limited topic refuses some.
 const PLAIN_MESSAGES: usize = 4;
@@ -64,8 +64,8 @@ struct Transaction {
     ended: Option<End>,
 }
 
-struct Run {
-    site: Site,
+struct Run<S> {
+    site: S,
     model: Model,
     timeout: Duration,
     last_id: Id,
@@ -74,17 +74,17 @@ struct Run {
     newest_pulled: BTreeMap<(Topic, Set, i32), Id>,
 }
 
-/// Leaves out the steps that the model does not allow, so that any part of a seed can be played. `timeout` is the wait
-/// for something that has to happen.
-pub fn play(steps: &[Step], timeout: Duration) -> Result<(), Failure> {
+/// Leaves out the steps that the site or the model does not allow, so that any part of a seed can be played.
+/// `timeout` is the wait for something that has to happen.
+pub fn play<S: Site>(steps: &[Step], timeout: Duration) -> Result<(), Failure> {
     // The model says which messages a group may miss.
-    baton_tests::process::expect_skips();
+    crate::process::expect_skips();
     let mut played = 0;
     let all = AssertUnwindSafe(|| {
-        let (site, model) = (Site::start(steps.first() == Some(&Step::Archive)), Model::new());
+        let (site, model) = (S::start(steps.first() == Some(&Step::Archive)), Model::new());
         let mut run =
             Run { site, model, timeout, last_id: 0, transactions: Vec::new(), newest_pulled: BTreeMap::new() };
-        run.apply(&[]).map_err(refused)?;
+        run.apply(false, false)?;
         run.check_settings()?;
         for step in steps {
             played += 1;
@@ -97,7 +97,7 @@ pub fn play(steps: &[Step], timeout: Duration) -> Result<(), Failure> {
     checked.map_err(|(rule, what)| Failure { rule, what, steps: played })
 }
 
-impl Run {
+impl<S: Site> Run<S> {
     /// Takes back all that can be taken back, and checks everything.
     fn finish(&mut self) -> Checked {
         let undoing = TOPICS.map(Step::Undelete).into_iter().chain(GROUPS.map(Step::DeclareGroup));
@@ -112,7 +112,7 @@ impl Run {
     }
 
     fn step(&mut self, step: Step) -> Checked {
-        if !self.model.allows(step) {
+        if !S::supports(step) || !self.model.allows(step) {
             return Ok(());
         }
         let carried_out = self.carry_out(step).and_then(|()| self.check_settings());
@@ -137,104 +137,106 @@ impl Run {
             Step::DeadLetter(topic) => self.read(Group::Billing, topic, Verdict::DeadLetter),
             Step::WatchDeadLetters => self.watch_dead_letters().map_err(refused),
             Step::ForgetDeadLetters if self.model.dead_letters.is_empty() => Ok(()),
-            Step::ForgetDeadLetters => self.mqadmin(&format!("deleteConsumerOffset -g {WATCHER} -t {DEAD_LETTERS}")),
-            Step::DeclareGroup(_) => self.apply(&[]).map_err(refused),
-            Step::Prune(_) | Step::PruneGroup(_) => self.apply(&["--prune"]).map_err(refused),
+            Step::ForgetDeadLetters => self.command(Command::DeleteOffsets { group: WATCHER, topic: DEAD_LETTERS }),
+            Step::DeclareGroup(_) => self.apply(false, false),
+            Step::Prune(_) | Step::PruneGroup(_) => self.apply(true, false),
             Step::Update(topic, retention) => self.update(topic, Attributes::of(retention)),
-            Step::Delete(topic) => self.mqadmin(&format!("deleteTopic -c CLUSTER -t {}", topic.name())),
-            Step::DeleteGroup(group) => self.mqadmin(&format!("deleteSubGroup -c CLUSTER -g {}", group.name())),
-            Step::Undelete(topic) => self.move_groups(&format!("undeleteTopic -c CLUSTER -t {}", topic.name())),
-            Step::Skip(group, topic) => {
-                self.move_groups(&format!("skipAccumulatedMessage -g {} -t {}", group.name(), topic.name()))
-            }
+            Step::Delete(topic) => self.command(Command::DeleteTopic(topic.name())),
+            Step::DeleteGroup(group) => self.command(Command::DeleteGroup(group.name())),
+            Step::Undelete(topic) => self.move_groups(Command::UndeleteTopic(topic.name())),
+            Step::Skip(group, topic) => self.move_groups(Command::Skip { group: group.name(), topic: topic.name() }),
             Step::Rewind(group, topic) => {
-                self.move_groups(&format!("resetOffsetByTime -g {} -t {} -s 1", group.name(), topic.name()))
+                self.move_groups(Command::Rewind { group: group.name(), topic: topic.name() })
             }
             Step::RestoreTopic(topic) => self.restore(topic),
             Step::RetireSet => {
-                let within = self.timeout.as_secs();
-                self.mqadmin(&format!("retireSet -b {} -r 1s -w {within}s -u -e", Set::B.name()))?;
-                self.site.stop_second();
+                self.command(Command::RetireSet)?;
                 self.check_holds(DEAD_LETTERS, self.model.dead_letters.clone())
             }
-            Step::Expire => self.eventually(Rule::Refusal, |run| run.site.expire(&run.model.sets())),
+            Step::Expire => self.expire(),
             Step::AddSet | Step::StartSet | Step::StopSet | Step::KillMaster | Step::Damage(_) => {
-                self.strike(step);
+                self.site.strike(step);
                 Ok(())
             }
         }
     }
 
-    fn strike(&mut self, step: Step) {
-        match step {
-            Step::StopSet => self.site.stop_second(),
-            Step::KillMaster => self.site.kill_master(),
-            Step::Damage(damage) => self.site.damage(damage),
-            _ => self.site.start_second(),
-        }
+    fn client(&mut self, set: Set) -> Client<'_, S> {
+        Client { site: &mut self.site, set }
     }
 
     /// Repeats an attempt while it fails, and then blames `rule`.
-    fn eventually<T>(&mut self, rule: Rule, mut attempt: impl FnMut(&mut Run) -> Answered<T>) -> Checked<T> {
-        let mut last = String::new();
-        ask_within(self.timeout, || attempt(self).map_err(|why| last = why).ok()).ok_or((rule, last))
+    fn eventually<T>(&mut self, rule: Rule, mut attempt: impl FnMut(&mut Self) -> Answered<T>) -> Checked<T> {
+        let deadline = self.site.now_ms() + self.timeout.as_millis() as i64;
+        loop {
+            match attempt(self) {
+                Err(_) if self.site.now_ms() < deadline => self.site.pause(),
+                last => return last.map_err(|why| (rule, why)),
+            }
+        }
     }
 
-    fn mqadmin(&self, line: &str) -> Checked {
-        self.site.mqadmin(line).map(drop).map_err(refused)
+    fn command(&mut self, command: Command<'_>) -> Checked {
+        self.site.command(command, &self.model.sets()).map_err(refused)
     }
 
-    fn move_groups(&mut self, line: &str) -> Checked {
+    fn move_groups(&mut self, command: Command<'_>) -> Checked {
         self.newest_pulled.clear();
-        self.mqadmin(line)
+        self.command(command)
+    }
+
+    /// The newest file of a log never expires, so this first fills it.
+    fn expire(&mut self) -> Checked {
+        let filler = queries::send_request(FILLER, 0, vec![b'.'; LOG_FILE_BYTES * 2 / 5]);
+        for set in self.model.sets().repeat(3) {
+            self.eventually(Rule::Refusal, |run| run.client(set).call(filler.clone(), &[queries::OK]))?;
+        }
+        self.site.age_files();
+        Ok(())
     }
 
     // ---- settings
 
     /// Applies the file that has all topics and groups of the model.
-    fn apply(&self, options: &[&str]) -> Answered<()> {
-        let topic = |(topic, life): (&Topic, &Life)| {
-            let kind = (*topic == Topic::Orders).then_some("FIFO");
-            json!({ "name": topic.name(), "type": kind, "queues": QUEUES, "attributes": attributes(life.attributes) })
+    fn apply(&mut self, prunes: bool, accepts_losses: bool) -> Checked {
+        let with_type = |(topic, life): (&Topic, &Life)| {
+            let kind = (*topic == Topic::Orders).then(|| ("message.type".to_owned(), "FIFO".to_owned()));
+            (topic.name(), attributes(life.attributes).into_iter().chain(kind).collect())
         };
-        let topics = self.model.topics.iter().map(topic).chain([json!({ "name": FILLER, "queues": 1 })]);
-        let groups = self.model.groups.iter().map(|group| group.name()).chain([WATCHER]);
-        let groups = groups.map(|name| json!({ "name": name }));
-        let file = json!({ "topics": Vec::from_iter(topics), "groups": Vec::from_iter(groups) });
-        self.site.apply(&file.to_string(), options).map(drop)
+        let topics = self.model.topics.iter().map(with_type).chain([(FILLER, BTreeMap::new())]).collect();
+        let groups = self.model.groups.iter().map(|group| group.name()).chain([WATCHER]).collect();
+        self.command(Command::Apply { file: ClusterFile { topics, groups }, prunes, accepts_losses })
     }
 
     fn declare(&mut self, present: Option<Attributes>, wanted: Attributes) -> Checked {
-        match (self.apply(&[]), present.is_some_and(|present| present.loses_with(wanted))) {
-            (Ok(()), true) => Err((Rule::Consent, format!("{present:?} became {wanted:?}"))),
-            (Err(_), true) => self.apply(&["--accept-losses"]).map_err(refused),
-            (applied, false) => applied.map_err(refused),
+        let loses = present.is_some_and(|present| present.loses_with(wanted));
+        if loses && S::HAS_TOOLS && self.apply(false, false).is_ok() {
+            return Err((Rule::Consent, format!("{present:?} became {wanted:?}")));
         }
+        self.apply(false, loses)
     }
 
     fn update(&mut self, topic: Topic, wanted: Attributes) -> Checked {
-        let present = self.eventually(Rule::Refusal, |run| run.site.client(Set::A)?.topic(topic.name()))?;
+        let present = self.eventually(Rule::Refusal, |run| run.client(Set::A).topic(topic.name()))?;
         let (present, wanted) = (own_attributes(present.as_ref()).unwrap_or_default(), attributes(wanted));
         let removed = present.keys().filter(|key| !wanted.contains_key(*key)).map(|key| format!("-{key}"));
         let changes = Vec::from_iter(wanted.iter().map(|(key, value)| format!("+{key}={value}")).chain(removed));
         if changes.is_empty() {
             return Ok(());
         }
-        self.mqadmin(&format!(
-            "updateTopic -c CLUSTER -t {} -r {QUEUES} -w {QUEUES} --attributes={}",
-            topic.name(),
-            changes.join(",")
-        ))
+        self.command(Command::UpdateTopic { topic: topic.name(), changes: changes.join(",") })
     }
 
     /// Each set that serves has the topics of the model. Then the groups that have yet to read a topic begin.
     fn check_settings(&mut self) -> Checked {
         self.eventually(Rule::Effect, |run| {
             for set in run.model.sets() {
-                let mut client = run.site.client(set)?;
-                client.has_topic(FILLER)?.then_some(()).ok_or_else(|| format!("{} lacks {FILLER}", set.name()))?;
+                run.client(set)
+                    .has_topic(FILLER)?
+                    .then_some(())
+                    .ok_or_else(|| format!("{} lacks {FILLER}", set.name()))?;
                 for topic in TOPICS {
-                    let present = own_attributes(client.topic(topic.name())?.as_ref());
+                    let present = own_attributes(run.client(set).topic(topic.name())?.as_ref());
                     let wanted = run.model.topics.get(&topic).map(|life| attributes(life.attributes));
                     if present != wanted {
                         return Err(format!("{} on {} is {present:?}, want {wanted:?}", topic.name(), set.name()));
@@ -260,7 +262,7 @@ impl Run {
 
     fn watch_dead_letters(&mut self) -> Answered<()> {
         for set in self.model.sets() {
-            let mut client = self.site.client(set)?;
+            let mut client = self.client(set);
             if client.has_topic(DEAD_LETTERS)? {
                 client.commit(WATCHER, DEAD_LETTERS, 0, 0)?;
             }
@@ -268,19 +270,10 @@ impl Run {
         Ok(())
     }
 
-    /// Copies the set A's part of a topic from the archive.
     fn restore(&mut self, topic: Topic) -> Checked {
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as i64;
-        let master = self.eventually(Rule::Effect, |run| {
-            let master = run.site.master(Set::A)?;
-            let status = run.site.mqadmin(&format!("archiveStatus -b {master} -o json"))?;
-            let status: Value = serde_json::from_str(&status).map_err(|error| format!("{error}: {status}"))?;
-            let has_all = status.get(0).unwrap_or(&status)["newestMs"].as_i64() > Some(now_ms);
-            has_all.then_some(master).ok_or_else(|| format!("the archive is behind: {status}"))
-        })?;
         self.last_id += 1;
         let copy = format!("copy-{}", self.last_id);
-        self.mqadmin(&format!("restoreTopic -b {master} -t {} --to {copy}", topic.name()))?;
+        self.command(Command::RestoreTopic { topic: topic.name(), to: &copy })?;
         let is_archived = |message: &Message| message.set == Set::A && message.kind == Kind::Plain;
         let staying = self.model.visible(topic).filter(|(_, message)| is_archived(message) && !message.is_only_retry);
         self.check_holds(&copy, staying.map(|(id, _)| *id).collect())
@@ -293,7 +286,8 @@ impl Run {
             // An attempt that has failed may be stored or not, so the next one is another message.
             let sent = self.eventually(Rule::Refusal, |run| {
                 run.last_id += 1;
-                run.site.client(set)?.send(topic.name(), run.last_id, kind)
+                let id = run.last_id;
+                run.client(set).send(topic.name(), id, kind)
             })?;
             let id = self.last_id;
             match sent {
@@ -316,7 +310,8 @@ impl Run {
 
     fn end(&mut self, at: usize, end: End) -> Checked {
         let Transaction { id, set, ended, .. } = self.transactions[at];
-        let request = |run: &mut Run| run.site.client(set)?.end(&run.transactions[at].request, end);
+        let header = self.transactions[at].request.clone();
+        let request = |run: &mut Self| run.client(set).end(&header, end);
         match ended {
             Some(first) if first != end && request(self).is_ok() => {
                 return Err((Rule::Withdrawn, format!("message {id}: {end:?} succeeds after {first:?}")));
@@ -341,13 +336,18 @@ impl Run {
         let (mut missing, mut broken) = (BTreeSet::from_iter(self.model.owed(group, topic)), None);
         self.eventually(Rule::Delivery, |run| {
             for set in run.model.sets() {
-                run.site.client(set)?.consume(group, topic.name(), &mut |record| {
+                let mut received = Vec::new();
+                let consumed = run.client(set).consume(group, topic.name(), &mut |record| {
                     let is_owed = missing.remove(&id_of(record));
                     let verdict =
                         if is_owed { std::mem::replace(&mut first, Verdict::Consumed) } else { Verdict::Consumed };
-                    broken = broken.take().or(run.received(group, (topic, set), record, verdict).err());
+                    received.push((record.clone(), verdict));
                     verdict
-                })?;
+                });
+                for (record, verdict) in received {
+                    broken = broken.take().or(run.received(group, (topic, set), &record, verdict).err());
+                }
+                consumed?;
             }
             let lacks = || format!("{} has not got {missing:?} of {}", group.name(), topic.name());
             missing.is_empty().then_some(()).ok_or_else(lacks)
@@ -380,7 +380,7 @@ impl Run {
         self.eventually(Rule::Retention, |run| {
             let mut missing = wanted.clone();
             for set in run.model.sets() {
-                let mut client = run.site.client(set)?;
+                let mut client = run.client(set);
                 let queues = client.topic(topic)?.and_then(|config| config["readQueueNums"].as_i64()).unwrap_or(0);
                 for queue_id in 0..queues as i32 {
                     client.stored(topic, queue_id)?.iter().for_each(|id| _ = missing.remove(id));

@@ -1,6 +1,6 @@
 //! What the operator, the applications and the hosts can do. A step's text is its name and its arguments.
 
-use crate::model::Model;
+use super::model::Model;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
@@ -142,12 +142,13 @@ fn weighted() -> Vec<(Step, u32)> {
 }
 
 /// The model only says which steps are possible. So a seed has the same steps whatever the servers answer.
-pub fn draw(seed: u64) -> Vec<Step> {
+pub fn draw(seed: u64, is_supported: fn(Step) -> bool) -> Vec<Step> {
     let (mut random, mut model) = (Xoshiro256PlusPlus::seed_from_u64(seed), Model::new());
-    let mut steps = Vec::from_iter(random.random_ratio(1, 3).then_some(Step::Archive));
+    let mut steps = Vec::from_iter(random.random_ratio(1, 2).then_some(Step::Archive));
     steps.iter().for_each(|step| model.apply(*step));
     while steps.len() < LENGTH {
-        let possible = Vec::from_iter(weighted().into_iter().filter(|(step, _)| model.allows(*step)));
+        let possible =
+            Vec::from_iter(weighted().into_iter().filter(|(step, _)| is_supported(*step) && model.allows(*step)));
         let (step, _) = *possible.choose_weighted(&mut random, |(_, weight)| *weight).expect("a possible step");
         model.apply(step);
         steps.push(step);

@@ -1,11 +1,10 @@
 //! The requests of producers and consumers to one master. A message's body is its id.
 
-use crate::model::Id;
-use crate::step::{End, Group, Kind, Set};
-use baton_tests::queries::{self, OK};
-use baton_tests::record::{self, Record};
-use baton_tests::wire::Connection;
-use baton_tests::{SECOND, TIMEOUT};
+use super::model::Id;
+use super::site::{Answered, Site};
+use super::step::{End, Group, Kind, Set};
+use crate::queries::{self, OK};
+use crate::record::{self, Record};
 use proto::code::{request, response};
 use proto::header::{
     AckMessageRequest, ChangeInvisibleTimeRequest, ConsumerSendMsgBackRequest, EndTransactionRequest,
@@ -22,9 +21,6 @@ const DELAY_MS: i64 = 500;
 /// Longer than any run, so that a lost acknowledgement shows.
 const INVISIBLE_MS: i64 = 3_600_000;
 
-/// The error says what was answered instead.
-pub type Answered<T> = Result<T, String>;
-
 /// What a consumer does with a message.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
@@ -39,23 +35,19 @@ pub enum Sent {
     OverLimit,
 }
 
-pub struct Client {
-    connection: Connection,
-    set: Set,
+pub struct Client<'a, S> {
+    pub site: &'a mut S,
+    pub set: Set,
 }
 
 pub fn id_of(record: &Record) -> Id {
     String::from_utf8_lossy(&record.body).parse().expect("a message of this run")
 }
 
-impl Client {
-    pub fn open(set: Set, master: &str) -> Answered<Client> {
-        Ok(Client { connection: Connection::open(master, TIMEOUT).map_err(|error| error.to_string())?, set })
-    }
-
+impl<S: Site> Client<'_, S> {
     pub fn call(&mut self, request: Frame, expected: &[i32]) -> Answered<Frame> {
         let code = request.code;
-        let answer = self.connection.call(request, TIMEOUT).map_err(|error| format!("request {code}: {error}"))?;
+        let answer = self.site.call(self.set, request).map_err(|error| format!("request {code}: {error}"))?;
         match expected.contains(&answer.code) {
             true => Ok(answer),
             false => Err(format!("request {code} is answered {}: {:?}", answer.code, answer.remark)),
@@ -73,6 +65,7 @@ impl Client {
         };
         let properties = format!("UNIQ_KEY={key};{waits}").replace('=', "\u{1}").replace(';', "\u{2}");
         let send = queries::send_request(topic, id as i32 % QUEUES, id.to_string()).with_ext("i", properties);
+        let send = send.with_ext("g", self.site.now_ms());
         let answer = self.call(send, &[OK, response::FLOW_CONTROL])?;
         let Ok(stored) = answer.header::<SendMessageResponse>() else { return Ok(Sent::OverLimit) };
         Ok(Sent::Stored(EndTransactionRequest {
@@ -150,11 +143,11 @@ impl Client {
         group: &str,
         (topic, queue_id): (&str, i32),
         mut offset: i64,
-        each: &mut dyn FnMut(&mut Client, &Record) -> Answered<()>,
+        each: &mut dyn FnMut(&mut Self, &Record) -> Answered<()>,
     ) -> Answered<i64> {
         loop {
             let pull = queries::pull_request(group, topic, queue_id, offset, Duration::ZERO);
-            let answer = self.connection.call(pull, 10 * SECOND).map_err(|error| error.to_string())?;
+            let answer = self.site.call(self.set, pull)?;
             let (records, next) = queries::pulled(&answer)?;
             records.iter().try_for_each(|record| each(self, record))?;
             if std::mem::replace(&mut offset, next) == next {
@@ -181,7 +174,7 @@ impl Client {
             let own = record.properties.split('\u{2}').find_map(|pair| pair.strip_prefix("POP_CK\u{1}"));
             let handle = ReceiptHandle { pop_time, invisible_ms: INVISIBLE_MS, revive_queue_id };
             let extra_info =
-                own.map_or_else(|| handle.text(offset, &topic, self.set.name(), queue_id, offset), str::to_owned);
+                own.map_or_else(|| handle.text(offset, &topic, S::name(self.set), queue_id, offset), str::to_owned);
             let is_retry = extra_info.split(' ').nth(4) != Some("0");
             let version = if extra_info.split(' ').nth(4) == Some("2") { '+' } else { '_' };
             let topic = if is_retry { format!("%RETRY%{group}{version}{topic}") } else { topic.clone() };
