@@ -195,3 +195,8 @@ impl Simulated {
 fn no_order_of_commands_loses_a_message() {
     operations::check_seeds::<Simulated>(12);
 }
+
+#[test]
+fn a_new_topic_inherits_nothing_of_one_that_was_deleted_a_moment_ago() {
+    operations::play::<Simulated>("Declare Orders Reserved; Delete Orders; Declare Orders Default");
+}

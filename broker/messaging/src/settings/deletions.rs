@@ -55,8 +55,10 @@ pub async fn delete_topic(
     let id =
         broker.catalog.settings().declaration.topic(&topic).and_then(|it| deletion::id(it, &broker.config.broker_name));
     let (deletion, kept) = undeletions::keep(broker, &topic, &retry_topics, id).unzip();
-    let topics = retry_topics.into_iter().chain([topic]).collect();
-    delete(broker, kept.unwrap_or_default(), topics, broker.store.max_offset()).await.map(|()| deletion)
+    let topics = retry_topics.into_iter().chain([topic.clone()]).collect();
+    delete(broker, kept.unwrap_or_default(), topics, broker.store.max_offset()).await?;
+    broker.record_deletion(&topic).await;
+    Ok(deletion)
 }
 
 /// The changes that begin the deletion of a topic. [`finish_deletions`] does the rest.

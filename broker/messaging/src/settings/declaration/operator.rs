@@ -79,6 +79,14 @@ impl Broker {
         let _is_recorded = master.settle(&placed).await;
         Ok(Ok(()))
     }
+
+    /// Records that this set has deleted a topic. Until then a new topic of that name would inherit its attributes.
+    pub(crate) async fn record_deletion(self: &Arc<Self>, topic: &str) {
+        let Some(mastership) = self.own_mastership().filter(|_| self.has_declaration()) else { return };
+        let link = &mut *mastership.declarer.link.lock().await;
+        let mut master = Master { broker: self, mastership: &mastership, link };
+        let _or_soon = master.settle(&[Key::new(Kind::Topic, topic)]).await;
+    }
 }
 
 impl Master<'_> {
