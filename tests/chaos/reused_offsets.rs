@@ -38,8 +38,11 @@ fn a_consumer_that_has_read_lost_messages_skips_no_new_one_under_any_later_maste
     ["billing", "late", "without-offsets"].iter().for_each(|group| cluster.create_group(group));
     send(&cluster, 0..2);
     let (master, slave) = (cluster.wait_master(), 1 - cluster.wait_master());
-    for group in ["billing", "late"] {
-        assert_eq!(queries::commit_offset(&cluster.brokers[master].address, group, "orders", 0, 1).unwrap().code, OK);
+    for (group, offset) in [("billing", 2), ("late", 1)] {
+        assert_eq!(
+            queries::commit_offset(&cluster.brokers[master].address, group, "orders", 0, offset).unwrap().code,
+            OK
+        );
     }
     cluster.brokers[slave].stop();
     cluster.wait_whole();
@@ -74,5 +77,5 @@ fn a_consumer_that_has_read_lost_messages_skips_no_new_one_under_any_later_maste
 
     cluster.brokers[master].start();
     cluster.switch_to(master);
-    assert_eq!(first(&cluster, "late"), "5");
+    assert_eq!(first(&cluster, "late"), "1", "it goes on at its stored offset");
 }

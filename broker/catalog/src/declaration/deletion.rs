@@ -89,7 +89,7 @@ pub fn id(topic: &Topic, set: &str) -> Option<u64> {
 /// The set's own deletion that the declaration tells it to undo.
 pub fn to_undo<'a>(settings: &'a Settings, set: &str, name: &str) -> Option<&'a Arc<DeletedTopic>> {
     let id = settings.declaration.topic(name)?.placements.get(set)?.undoes?;
-    settings.topics.deleted().of(name).next().filter(|own| own.declared == Some(id))
+    settings.topics.deleted().to_undo(name, false).filter(|own| own.declared == Some(id))
 }
 
 /// Whether the set has yet to get its part of the topic back. Its tables say nothing about the topic until then.

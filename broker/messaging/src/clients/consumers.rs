@@ -73,6 +73,11 @@ impl Consumers {
         self.consume_type == "CONSUME_POP"
     }
 
+    /// Whether its programs pull by themselves, and so may choose their offsets.
+    pub fn pulls_actively(&self) -> bool {
+        self.consume_type == "CONSUME_ACTIVELY"
+    }
+
     pub fn is_broadcasting(&self) -> bool {
         self.message_model == BROADCASTING
     }

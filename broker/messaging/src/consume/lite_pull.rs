@@ -28,7 +28,7 @@ pub(super) fn note_beginning(broker: &Broker, pulled_from: Commit<'_>) {
 /// Moves a commit past the messages that the group's tags do not want. A rare tag would otherwise keep the whole log.
 pub(super) fn behind_unwanted(broker: &Broker, commit: Commit<'_>) -> i64 {
     let Commit { group, topic, queue_id, offset } = commit;
-    if broker.clients.lock().consumers(group).is_none_or(|it| it.consume_type != "CONSUME_ACTIVELY") {
+    if broker.clients.lock().consumers(group).is_none_or(|it| !it.pulls_actively()) {
         return offset;
     }
     let (min, _) = broker.queues.get(topic, queue_id).bounds().unwrap_or_default();

@@ -16,7 +16,7 @@ use proto::topic::is_system_group;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For so long after a fork's first message, the rule also holds for consumers that store no offset at the broker.
+/// For so long after a fork's first message, the rule also holds for consumers that may keep their own offsets.
 /// A running consumer is back by then, and a later one has chosen its offset on purpose.
 const RECONNECT_TIMEOUT_MS: i64 = 600_000;
 
@@ -72,7 +72,7 @@ impl Broker {
     fn with_fork(
         &self,
         start: Offset,
-        Commit { group, topic, queue_id, .. }: Commit<'_>,
+        Commit { group, topic, queue_id, offset }: Commit<'_>,
         broadcasts: bool,
         decide: impl FnOnce(&mut Fork) -> Option<i64>,
     ) -> Option<i64> {
@@ -81,6 +81,8 @@ impl Broker {
             return None;
         }
         let (queue, stored) = (self.queues.get(topic, queue_id), self.catalog.offset(group, topic, queue_id));
+        let stored = stored.filter(|_| !broadcasts);
+        let seeks = self.clients.lock().consumers(group).is_some_and(|it| it.pulls_actively());
         let mut forks = self.forks.lock();
         if forks.start != start {
             *forks = Forks { start, queues: BTreeMap::new() };
@@ -91,10 +93,10 @@ impl Broker {
                 new.insert(Fork { offset: queue.local_offset_from(start).ok()?, rejoined: BTreeSet::new() })
             }
         };
-        let is_in_doubt = match stored.filter(|_| !broadcasts) {
-            Some(stored) => stored <= fork.offset,
-            None => queue.local_time(fork.offset).is_none_or(|first| wall_ms() < first + RECONNECT_TIMEOUT_MS),
-        };
-        is_in_doubt.then(|| decide(fork))?
+        let is_recent = || queue.local_time(fork.offset).is_none_or(|first| wall_ms() < first + RECONNECT_TIMEOUT_MS);
+        let is_in_doubt = stored.map_or_else(is_recent, |stored| stored <= fork.offset && (!seeks || is_recent()));
+        let limit = is_in_doubt.then(|| decide(fork))??;
+        // An earlier election may have a lower fork, which the stored offset is not beyond.
+        Some(stored.filter(|_| offset > limit).map_or(limit, |stored| stored.min(limit)))
     }
 }

@@ -90,7 +90,9 @@ fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTop
 /// From where on the log has messages that come back if the deletion of their topic is undone.
 pub fn kept_for_undeletion(broker: &Broker, now_ms: i64) -> Offset {
     let settings = broker.catalog.settings();
-    let kept = settings.topics.deleted().all().filter(|it| now_ms < it.kept_until && !it.ends.is_empty());
+    let deleted = settings.topics.deleted();
+    let stays = |it: &DeletedTopic| now_ms < it.kept_until || deleted.is_pending(&it.config.topic_name);
+    let kept = deleted.all().filter(|it| stays(it) && !it.ends.is_empty());
     kept.map(|it| it.first_unread).fold(first_parked_position(broker), Offset::min)
 }
 

@@ -20,8 +20,8 @@ const BATCH: usize = 10;
 
 fn warn_of_missing(file: &Path) {
     static WARNINGS: LogLimiter = LogLimiter::new();
-    let advice = "put it back or link it; to give up its messages, run `mqadmin deleteExpiredCommitLog` on a master, \
-                  and restart a slave";
+    let advice = "put it back or link it; to give up its messages, first remove it on the master and run \
+                  `mqadmin deleteExpiredCommitLog` there. A slave that restarts before that copies the whole log anew";
     WARNINGS.log(|_| warn!(file = %file.display(), advice, "a commit log file is missing, and still takes its room"));
 }
 

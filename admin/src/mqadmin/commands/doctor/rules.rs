@@ -204,7 +204,7 @@ impl Findings {
                         format!("{takes}; it fills the disk, and gets no sends"),
                         topic.cure(),
                     );
-                } else if topic.limit_bytes.is_some_and(|limit| topic.bytes() >= limit) {
+                } else if topic.is_at_limit() {
                     let cure = format!("raise its limit.storage, or {}", topic.cure());
                     self.add("topic-refused", set, format!("{takes}; it is at its limit, and gets no sends"), cure);
                 } else if !topic.groups.is_empty() && topic.reserve_hours.is_none() {
