@@ -33,6 +33,8 @@ pub const DELETED_ENTRY_FORMAT: FormatVersion = 6;
 pub const FINISHED_LAYOUTS_FORMAT: FormatVersion = 6;
 /// From this format on, the offsets of a group have the ranges that it has skipped.
 pub const SKIPS_FORMAT: FormatVersion = 6;
+/// From this format on, a retry topic has one owner.
+pub const RETRY_OWNER_FORMAT: FormatVersion = 6;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

@@ -150,6 +150,9 @@ impl Topology {
                 // In this order, so that a set which registers in between does not seem to lack the topic.
                 registered = topology.registered_sets(&nameservers, &cluster).await;
                 answer = route().await;
+                // Nor does a set that leaves in between.
+                let remaining = topology.registered_sets(&nameservers, &cluster).await;
+                registered.retain(|set| remaining.contains(set));
             }
             let is_answered = answer.is_some();
             topology.keep(&name, answer, registered);

@@ -482,7 +482,8 @@ impl Pull {
     }
 
     /// Where the messages of a FIFO topic begin that have to wait for earlier ones in other queues. A group that
-    /// neither commits offsets nor locks queues would wait for ever, so it has no barrier.
+    /// neither commits offsets nor locks queues would wait for ever, so it has no barrier. Nor has a lite pull
+    /// consumer, which may read only some queues, and commits only behind what it has polled.
     fn barrier(&self, broker: &Broker) -> Option<i64> {
         let (PullRequest { group, topic, queue_id, .. }, set) = (&self.request, &broker.config.broker_name);
         let settings = broker.catalog.settings();
@@ -490,8 +491,9 @@ impl Pull {
         let is_followed = broker.catalog.has_offsets(group, topic)
             || settings.declaration.group(group).is_some_and(|it| it.reads_elsewhere_since(set, topic).is_some())
             || broker.catalog.read(|progress| progress.locks().is_group_locked(monotonic_ms(), group));
-        let broadcasts = || broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
-        (is_followed && is_reader(broker, &settings, group) && !broadcasts()).then_some(barrier)
+        let is_exempt =
+            || broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting() || it.pulls_actively());
+        (is_followed && is_reader(broker, &settings, group) && !is_exempt()).then_some(barrier)
     }
 
     fn decide(

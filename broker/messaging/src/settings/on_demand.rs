@@ -32,7 +32,9 @@ pub(crate) fn group_to_create(broker: &Broker, from: IpAddr, group: &str) -> Res
 /// Refuses a group whose retry topic is for the pops of another group here. See [`retry_topics`].
 pub fn check_group_name(broker: &Broker, group: &str) -> Result<(), OperationError> {
     let (settings, retry) = (broker.catalog.settings(), retry_topic(group));
-    let has_popped = |other: &&str| settings.groups.get(group).is_none() && broker.catalog.has_offsets(other, &retry);
+    // A group that was deleted by mistake still has its offsets.
+    let is_new = || settings.groups.get(group).is_none() && !broker.catalog.has_offsets(group, &retry);
+    let has_popped = |other: &&str| is_new() && broker.catalog.has_offsets(other, &retry);
     let unrecorded = || retry_topics::popping_groups(&settings, &retry).find(has_popped);
     let Some(owner) = retry_topics::recorded_owner(&settings, &retry).or_else(unrecorded) else { return Ok(()) };
     Err(OperationError::GroupNotCreated(format!(

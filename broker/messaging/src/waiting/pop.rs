@@ -29,8 +29,10 @@ use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use pops::Pops;
 use proto::body::SkipReason;
+use proto::body::TopicConfig;
 use proto::light_queue;
 use proto::pop::RetryVersion;
+use proto::release::{LOWEST_VERSION, RETRY_OWNER_FORMAT};
 use queue::PopOrder;
 use std::ops::Range;
 use std::sync::Arc;
@@ -155,9 +157,23 @@ impl Broker {
 pub(crate) fn retry_topics(broker: &Broker, group: &str, topic: &str) -> Vec<String> {
     let of_pops = |preferred| catalog::retry_topics::of_pops(&broker.catalog.settings(), group, topic, preferred);
     match (broker.config.enable_retry_topic_v2, broker.config.retrieve_message_from_pop_retry_topic_v1) {
-        (false, _) => of_pops(RetryVersion::V1),
+        (false, _) if has_retry_owners(broker) => of_pops(RetryVersion::V1),
+        (false, _) => vec![proto::pop::retry_topic(group, topic, RetryVersion::V1)],
         (true, false) => vec![proto::pop::retry_topic(group, topic, RetryVersion::V2)],
         (true, true) => of_pops(RetryVersion::V2),
+    }
+}
+
+/// False while a replica of the last release may take over, which reads only the name with `_`.
+fn has_retry_owners(broker: &Broker) -> bool {
+    !(LOWEST_VERSION..RETRY_OWNER_FORMAT).contains(&*broker.replication.format_version().borrow())
+}
+
+/// The settings of a new retry or dead-letter topic of a group.
+pub(crate) fn created_for(broker: &Broker, group: &str, name: String, queues: i32) -> TopicConfig {
+    match has_retry_owners(broker) {
+        true => catalog::retry_topics::created_for(group, name, queues),
+        false => catalog::topics::derived(name, queues),
     }
 }
 

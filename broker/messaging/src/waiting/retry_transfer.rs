@@ -16,7 +16,7 @@ use crate::broker::Broker;
 use crate::error::OperationError;
 use crate::mastership::Mastership;
 use crate::produce::send_back::ensure;
-use catalog::retry_topics::{created_for, recorded_owner};
+use catalog::retry_topics::recorded_owner;
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::body::RequestMode;
@@ -121,7 +121,7 @@ async fn transfer(
     let own = records.filter(|it| !is_of_other_group(it.properties, source, group));
     let copies: Vec<Message> = own.map(|it| copy(broker, group, source, &it)).collect();
     for copy in &copies {
-        ensure(broker, created_for(group, copy.topic.to_string(), 1)).await?;
+        ensure(broker, super::pop::created_for(broker, group, copy.topic.to_string(), 1)).await?;
     }
     let mut appends = Appends::default();
     for copy in copies {

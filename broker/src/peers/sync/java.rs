@@ -301,6 +301,17 @@ async fn ask<T: DeserializeOwned>(client: &Client, address: &str, code: i32) -> 
     parse(&succeeded(answer)?.body)
 }
 
+/// See [`crate::disk::unsupported_topics`].
+fn warn_of_unsupported(topics: &TopicConfigSerializeWrapper) {
+    let is_compacted = |it: &&TopicConfig| it.attributes.get("cleanup.policy").is_some_and(|it| it == "COMPACTION");
+    let compacted = topics.topic_config_table.values().filter(is_compacted).map(|it| &it.topic_name);
+    let names: Vec<_> = compacted.chain(topics.topic_queue_mapping_detail_map.keys()).collect();
+    if !names.is_empty() {
+        let advice = "copy their messages into ordinary topics before this replica becomes the master";
+        tracing::error!(?names, advice, "the master has compacted or static topics, which Baton cannot serve");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -320,16 +331,5 @@ mod tests {
         assert_eq!(with_timers(own(), None, Some(progress(20))), both(1, 20));
         assert_eq!(with_timers(own(), Some(table(2, None)), Some(progress(20))), both(2, 20));
         assert_eq!(with_timers(own(), both(2, 30), Some(progress(20))), both(2, 30), "the checkpoint tells less");
-    }
-}
-
-/// See [`crate::disk::unsupported_topics`].
-fn warn_of_unsupported(topics: &TopicConfigSerializeWrapper) {
-    let is_compacted = |it: &&TopicConfig| it.attributes.get("cleanup.policy").is_some_and(|it| it == "COMPACTION");
-    let compacted = topics.topic_config_table.values().filter(is_compacted).map(|it| &it.topic_name);
-    let names: Vec<_> = compacted.chain(topics.topic_queue_mapping_detail_map.keys()).collect();
-    if !names.is_empty() {
-        let advice = "copy their messages into ordinary topics before this replica becomes the master";
-        tracing::error!(?names, advice, "the master has compacted or static topics, which Baton cannot serve");
     }
 }

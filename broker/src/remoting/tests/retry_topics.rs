@@ -82,6 +82,10 @@ async fn a_retry_topic_that_an_older_release_has_shared_gives_each_group_its_own
     }
     consumed(&broker, SHARED, 0, 2).await;
     for (group, topic) in popping {
+        assert_eq!(
+            bodies(&broker.call(Frame { code: request::PEEK_MESSAGE, ..pop(group, topic, NEVER) }).await),
+            [group]
+        );
         assert_eq!(bodies(&broker.call(pop(group, topic, NEVER)).await), [group]);
     }
     broker.stop().await;

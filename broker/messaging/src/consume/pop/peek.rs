@@ -4,6 +4,7 @@
 use super::{PollResult, PopRequest, RECHECK_INTERVAL, awaited, deadline, is_end_of_turn, limits, order};
 use crate::broker::Broker;
 use crate::clients::ConnectionId;
+use crate::consume::own_retries::OwnRetries;
 use crate::consume::pop_check::{PoppedTopic, check};
 use crate::error::OperationError;
 use crate::operation::{Eventual, Outcome};
@@ -97,7 +98,8 @@ pub fn peek(broker: &Broker, request: &PopRequest) -> Result<(Vec<MessageBytes>,
         if unread > 0 && messages.len() < most && bytes < max_bytes {
             let source = broker.queues.get(&queue.topic, queue.queue_id);
             let limit = ReadLimit { messages: most - messages.len(), bytes: max_bytes - bytes };
-            let found = source.read(&queue.group, source.end() - unread, limit, &ByTags(&|_| true));
+            let own = OwnRetries { filter: &ByTags(&|_| true), topic: &queue.topic, group: &queue.group };
+            let found = source.read(&queue.group, source.end() - unread, limit, &own);
             bytes += found.messages.iter().map(|it| it.len()).sum::<usize>();
             messages.extend(found.messages);
         }

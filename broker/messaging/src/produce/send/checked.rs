@@ -8,7 +8,7 @@ use crate::error::{OperationError, group_missing, topic_missing};
 use crate::produce::deduplication;
 use crate::quotas::creations::CreationKind;
 use crate::settings::on_demand::{check_group_name, may_create};
-use catalog::{Change, Settings, groups, retry_topics};
+use catalog::{Change, Settings, groups};
 use futures_util::future::BoxFuture;
 use node::clock::monotonic_ms;
 use proto::body::TopicConfig;
@@ -145,7 +145,12 @@ impl Send {
                     check_group_name(broker, group)?;
                     changes.push(Change::CreateGroup(groups::auto_created(group)));
                 }
-                changes.push(Change::CreateTopic(retry_topics::created_for(group, self.topic.clone(), 1)));
+                changes.push(Change::CreateTopic(crate::waiting::pop::created_for(
+                    broker,
+                    group,
+                    self.topic.clone(),
+                    1,
+                )));
             }
             None => {
                 // The usual template may still exist from a start with another setting.

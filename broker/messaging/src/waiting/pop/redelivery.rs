@@ -4,15 +4,15 @@
 
 use super::message::retried;
 use super::pops::Pops;
-use super::retry_topics;
 use super::table::{Due, DueMessage, GroupQueue};
+use super::{created_for, has_retry_owners, retry_topics};
 use crate::append::{Appends, InternalAppendError};
 use crate::broker::Broker;
 use crate::error::ChangeError;
 use crate::quotas::copy_budget;
 use crate::waiting::escape::append_or_send;
 use crate::waiting::runner::RETRY;
-use catalog::retry_topics::{created_for, recorded_owner, with_owner};
+use catalog::retry_topics::{recorded_owner, with_owner};
 use catalog::{Change, Settings};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
@@ -198,10 +198,14 @@ async fn ensure_topic(
         return Ok(Some((retry, 0)));
     }
     let known = broker.catalog.settings().topics.get(&retry).cloned();
+    let is_free = || {
+        let is_alone = || broker.catalog.groups_of(&retry).iter().all(|reader| **reader == **group);
+        has_retry_owners(broker) && recorded_owner(&broker.catalog.settings(), &retry).is_none() && is_alone()
+    };
     let change = match &known {
-        None => Some(Change::CreateTopic(created_for(group, retry.clone(), queues))),
+        None => Some(Change::CreateTopic(created_for(broker, group, retry.clone(), queues))),
         // A topic from an older release gets its owner, unless other groups have retries there.
-        Some(known) if retry != **topic && recorded_owner(&broker.catalog.settings(), &retry).is_none() => {
+        Some(known) if retry != **topic && is_free() => {
             let owned = with_owner(TopicConfig::clone(&known.config), group);
             (owned != *known.config).then(|| Change::SetAttributes(retry.clone(), owned.attributes))
         }
