@@ -17,7 +17,7 @@ from harness import CHECKOUT, get, run
 DNS_DELAY = 2
 DOMAIN = "mq.svc.cluster.local"
 # This image is the engine's, with the program that `make upgrade` builds.
-LAST_RELEASE = "d961b307"
+LAST_RELEASE = "8e7528b1"
 LAST_IMAGE = f"baton:{LAST_RELEASE}"
 LAST_PROGRAM = Path(os.environ.get("BATON_RELEASE", CHECKOUT / "target/releases" / LAST_RELEASE), "bin/baton")
 

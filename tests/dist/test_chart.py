@@ -21,6 +21,7 @@ SERVERS = ("controller", "nameserver", "broker", "proxy")
 SEND = ("mqadmin", "sendMessage", "-p", "proxied", "-t")
 READY = ("baton", "health", "http://127.0.0.1:8081/health/ready")
 # The step of an upgrade from the last release.
+CHART_WITHOUT_SECRETS = "d961b307"
 OPEN = {"generate": [], "trustedNetworks": ["0.0.0.0/0"]}
 
 
@@ -294,7 +295,7 @@ class Cluster(IsolatedTest):
 
     def test_a_release_with_aliases_is_upgraded_only_once_they_are_off(self) -> None:
         self.start_no_pods()
-        self.use_last_chart()
+        self.use_chart_of(CHART_WITHOUT_SECRETS)
         earlier, values = self.chart, self.values
         for is_on in (True, False):
             self.chart, self.values = earlier, values
@@ -328,7 +329,7 @@ class Cluster(IsolatedTest):
         self.api.call("DELETE", f"{CORE}/secrets/baton-users")
         self.assertIn("run with the Secret baton-users", self.apply(status=1))
 
-    def test_the_last_release_is_upgraded_only_with_the_step(self) -> None:
+    def test_a_chart_without_secrets_is_upgraded_only_with_the_step(self) -> None:
         self.start_no_pods()
         self.use_last_chart()
         self.apply()
@@ -358,16 +359,16 @@ class Cluster(IsolatedTest):
     def upgrade_under_load(self, tls: str | None) -> None:
         if not LAST_PROGRAM.exists():
             self.skipTest("`make released-programs` builds the last release")
-        self.use_last_chart()
-        self.values["image"] = {"tag": LAST_RELEASE}
+        self.use_chart_of(LAST_RELEASE)
+        self.values |= {**OPEN, "image": {"tag": LAST_RELEASE}}
         self.install()
         self.chart = CHART
-        self.values |= {**OPEN, "image": {}}
+        self.values["image"] = {}
         with self.load(self.profile(None, tls)), self.update_of_everything():
             pass
 
-    def use_last_chart(self) -> None:
-        run("git", "-C", CHECKOUT, "archive", "-o", self.folder / "last.tar", LAST_RELEASE, "dist/helm")
+    def use_chart_of(self, commit: str) -> None:
+        run("git", "-C", CHECKOUT, "archive", "-o", self.folder / "last.tar", commit, "dist/helm")
         run("tar", "-xf", "last.tar", cwd=self.folder)
         self.chart = str(self.folder / "dist/helm/baton")
 

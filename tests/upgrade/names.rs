@@ -9,35 +9,7 @@ use std::collections::BTreeSet;
 type Names = BTreeSet<String>;
 
 /// The beginnings of names that have changed or are gone. CHANGELOG.md has their upgrade steps.
-const REMOVED: &[&str] = &[
-    "api Admin::elect_master(&self, &str, &ElectMasterRequest) async -> Result<Elected>",
-    "api Admin::ask_namesrv(&self, Command)",
-    "api Admin::body(&self, &str, Command)",
-    "api Admin::call(&self, &str, Command)",
-    "api Admin::succeed(&self, &str, Command)",
-    "api Admin::broker_members(",
-    "api Admin::delete_topic_in_namesrv(",
-    "api Admin::update_controller_config(",
-    "api ConsumerOptions.patience:",
-    "api ProducerOptions.patience:",
-    "api TopicRoute::readable(",
-    "api Admin::cluster_info_with_aliases(",
-    "api Admin::topic_route_with_aliases(",
-    "api Aliases::",
-    "api ProducerOptions.aliases:",
-    "api TopicRoute::new(TopicRouteData, Aliases)",
-    "command mqbench controller",
-    "command mqbench figures",
-    "field mqnamesrv .aliases",
-    "flag mqadmin clusterList --aliases",
-    "flag mqadmin topicRoute --aliases",
-    "flag mqbench send --aliases",
-    "key mqbroker enableFailoverAlias",
-    "key mqbroker failoverAliasDrainMillis",
-    "metric mqbroker baton_alias_sends_total",
-    "metric mqnamesrv baton_namesrv_aliases",
-    "request 31042",
-];
+const REMOVED: &[&str] = &[];
 /// The paths of docs/OBSERVABILITY.md.
 const ROUTES: [&str; 10] = [
     "/",

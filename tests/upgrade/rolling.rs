@@ -1,13 +1,10 @@
 //! The steps of docs/UPGRADING.md on a cluster under load. `make upgrade` runs those that need a release's programs.
 
 use crate::Programs;
-use crate::version::{apply_as_founder, version};
+use crate::version::version;
 use baton_tests::cluster::Node;
 use baton_tests::queries;
 use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_for, wait_until, wire};
-use proto::code::request;
-use proto::release::{FormatVersion, LOWEST_VERSION};
-use proto::remoting::Frame;
 use std::sync::atomic::Ordering::Relaxed;
 
 const SECRET: [&str; 3] = ["controllerAclEnable=true", "controllerAccessKey=baton", "controllerSecretKey=12345678"];
@@ -17,31 +14,24 @@ const TRUSTING: &str = "trustedNetworks=0.0.0.0/0";
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_fails_no_send() {
-    upgrade_under_load(&[], None);
+    upgrade_under_load(&[]);
 }
 
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_with_a_secret_fails_no_send() {
-    upgrade_under_load(&SECRET, None);
+    upgrade_under_load(&SECRET);
 }
 
-/// With the one key that the changelog asks for, which the last release ignores.
 #[test]
 #[ignore = "`make upgrade` runs this"]
 fn a_rolling_upgrade_of_a_strict_cluster_on_several_hosts_fails_no_send() {
-    upgrade_under_load(&[&SECRET[..], &[STRICT, TRUSTING]].concat(), None);
+    upgrade_under_load(&[&SECRET[..], &[STRICT, TRUSTING]].concat());
 }
 
 #[test]
 #[ignore = "`make upgrade` runs this"]
-fn a_rolling_upgrade_from_below_the_lowest_version_fails_no_send() {
-    upgrade_under_load(&[], Some(2));
-}
-
-#[test]
-#[ignore = "`make upgrade` runs this"]
-fn a_rolling_upgrade_of_sets_that_disagree_widens_no_right() {
+fn a_topic_that_the_last_release_has_deleted_comes_back_on_both_sets() {
     let (released, today) = (Programs::released(), Programs::today());
     let mut cluster = Cluster::prepare(&ClusterSpec::default());
     let mut second = cluster.prepare_replica("broker-b", "broker-b", &[]);
@@ -51,36 +41,35 @@ fn a_rolling_upgrade_of_sets_that_disagree_widens_no_right() {
     cluster.create_topic("orders", 2);
     let (load, b) = (Load::with_our_client(cluster.nameserver(), "orders", 2), second.address.clone());
     let a = cluster.brokers[cluster.wait_master()].address.clone();
-    for line in [
-        format!("createUser -b {a} -u shop -p first-password"),
-        format!("createAcl -b {a} -s User:shop -r Topic:* -a All -d Allow"),
-        format!("createUser -b {a} -u only-in-a -p first-password -t Super"),
-        format!("createUser -b {b} -u shop -p second-password"),
-        format!("updateTopic -b {b} -t payments"),
-    ] {
-        wait_until(&line, TIMEOUT, || cluster.mqadmin_line(&line).is_ok());
+    for set in [&a, &b] {
+        wait_until("the topic is created", TIMEOUT, || {
+            queries::create_topic(set, "payments", 1).is_ok_and(|it| it.code == queries::OK)
+        });
+        let sent = wire::call(set, queries::send_request("payments", 0, "unread"), TIMEOUT).expect("an answer");
+        assert_eq!(sent.code, queries::OK);
     }
-    let rights = |cluster: &Cluster| {
-        let list = |broker: &str, code| wire::call(broker, Frame::request(code), TIMEOUT).expect("an answer").body;
-        let masters = [&cluster.brokers[cluster.wait_master()].address, &b];
-        masters.map(|master| [request::AUTH_LIST_USER, request::AUTH_LIST_ACL].map(|code| list(master, code)))
-    };
-    let before = rights(&cluster);
+    for set in [&a, &b] {
+        assert_eq!(queries::delete_topic(set, "payments").expect("an answer").code, queries::OK);
+    }
 
     roll_controllers(&mut cluster, &today, &load);
     roll_the_rest(&mut cluster, &today, &load);
     restart(&mut second, &today);
     wait_until("the version is raised", TIMEOUT, || raise(&cluster).0);
-    let names_all = |said: String| ["user shop", "policy shop", "user only-in-a"].iter().all(|it| said.contains(it));
-    wait_until("doctor names the differences", TIMEOUT, || cluster.mqadmin_line("doctor").is_err_and(names_all));
-    assert_eq!(rights(&cluster), before);
+    let masters = [&cluster.brokers[cluster.wait_master()].address, &b];
+    assert!(!masters.iter().any(|master| queries::knows_topic(master, "payments")));
+    let undelete = format!("undeleteTopic -c {} -t payments", baton_tests::cluster::CLUSTER_NAME);
+    wait_until(&undelete, TIMEOUT, || cluster.mqadmin_line(&undelete).is_ok());
+    for master in masters {
+        let bodies = || Some(Vec::from_iter(queries::read_queue(master, "payments", 0)?.into_iter().map(|it| it.body)));
+        wait_until("the message is back", TIMEOUT, || bodies().is_some_and(|bodies| bodies == [b"unread"]));
+    }
     load.wait_progress(20);
     assert_eq!(load.failed.load(Relaxed), 0, "sends reported as failed; see the producers' output");
     load.stop().check(cluster.nameserver());
 }
 
-/// With `founders_format`, a broker that knows no newer format has founded the cluster.
-fn upgrade_under_load(keys: &[&str], founders_format: Option<FormatVersion>) {
+fn upgrade_under_load(keys: &[&str]) {
     let (released, today) = (Programs::released(), Programs::today());
     let (is_strict, has_hosts) = (keys.contains(&STRICT), keys.contains(&TRUSTING));
     let keys: Vec<_> = keys.iter().map(|it| (*it).to_owned()).collect();
@@ -96,15 +85,7 @@ fn upgrade_under_load(keys: &[&str], founders_format: Option<FormatVersion>) {
     std::fs::create_dir(cluster.folder().join("conf")).expect("a folder");
     std::fs::write(cluster.folder().join("conf/tools.yml"), tools).expect("written");
     cluster.nodes_mut().for_each(|it| released.install(it));
-    if let Some(format) = founders_format {
-        cluster.nameservers.iter_mut().chain(&mut cluster.controllers).for_each(Node::start);
-        apply_as_founder(&cluster, format);
-        cluster.brokers.iter_mut().for_each(Node::start);
-        cluster.wait_whole();
-        assert_eq!(version(&cluster), format);
-    } else {
-        cluster.start_in_order();
-    }
+    cluster.start_in_order();
     cluster.create_topic("orders", 2);
     let load = Load::with_our_client(cluster.nameserver(), "orders", 2);
 
@@ -115,8 +96,7 @@ fn upgrade_under_load(keys: &[&str], founders_format: Option<FormatVersion>) {
         assert!(!is_raised && why.contains(&format!("formats 1 to {}", released.format())), "{why}");
     }
     roll_the_rest(&mut cluster, &today, &load);
-    // A controller of today raises a lower version only as the leader, and all three are today's by now.
-    let kept = if founders_format.is_some() { LOWEST_VERSION } else { released.format() };
+    let kept = released.format();
     assert_eq!(version(&cluster), kept);
     roll_the_rest(&mut cluster, &released, &load);
     roll_controllers(&mut cluster, &released, &load);

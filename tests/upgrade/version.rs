@@ -29,7 +29,7 @@ pub fn version(cluster: &Cluster) -> FormatVersion {
 }
 
 /// Applies for an id as a broker that knows no newer format than this one.
-pub fn apply_as_founder(cluster: &Cluster, format: FormatVersion) {
+fn apply_as_founder(cluster: &Cluster, format: FormatVersion) {
     let fields = [
         ("clusterName", "c"),
         ("brokerName", "founder"),

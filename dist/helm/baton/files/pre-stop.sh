@@ -6,14 +6,9 @@ set -u
 broker_set=$1 scheme=$2 drain=$3
 self=127.0.0.1:10911
 
-# An upgrade replaces this file in the running pods too. The programs of commit d961b307 have neither a profile nor
-# --insecure. A check sends no secret, and a certificate need not name 127.0.0.1.
-if baton health --help | grep -qe --insecure; then
-    insecure=--insecure tls_config=
-else
-    insecure='' tls_config=$ROCKETMQ_HOME/conf/server.conf
-fi
-[ "$scheme" = https ] || insecure='' tls_config=
+# A check sends no secret, and a certificate need not name 127.0.0.1.
+insecure=
+[ "$scheme" != https ] || insecure=--insecure
 
 answers() {
     baton health ${insecure:+"$insecure"} "$scheme://$1" >/dev/null 2>&1
@@ -43,9 +38,7 @@ wait_until_redundant() {
 sleep "$drain"
 wait_until_redundant
 if answers $self/role/master; then
-    set -- switchover -a "$CONTROLLER_ADDR" -b "$broker_set"
-    [ -z "$tls_config" ] || set -- --tls-config "$tls_config" "$@"
     # As a slave it forwards for the clients that still take it for the master. If this fails, SIGTERM hands over.
-    mqadmin "$@" >>/proc/1/fd/1 2>&1 && sleep "$drain"
+    mqadmin switchover -a "$CONTROLLER_ADDR" -b "$broker_set" >>/proc/1/fd/1 2>&1 && sleep "$drain"
     wait_until_redundant
 fi

@@ -40,7 +40,7 @@ if [ -f $auth/secret ]; then
     echo "secretFile=$auth/secret" >>server.conf
     echo "secretFile: $auth/secret" >>tools.yml
 elif [ -d $auth ]; then
-    # Commit d961b307 has such a Secret. Its programs run this script too, if a container restarts during the upgrade.
+    # An operator's own Secret may have a pair of keys instead.
     cat >>server.conf <<EOF
 controllerAclEnable=true
 controllerAclStrict=true
