@@ -389,6 +389,7 @@ impl GroundTruth {
         self.gone.clear();
         self.newest = None;
         self.proof.forget_leader();
+        self.readers.may_repeat = true;
     }
 
     pub fn controllers_remove(&mut self, ids: impl IntoIterator<Item = BrokerId>) {

@@ -51,7 +51,7 @@ fn a_successor_knows_the_sends_whose_answers_were_lost() {
 
 #[test]
 fn a_notification_that_comes_late_is_not_believed() {
-    let trace = "3000 ms: cut controllers > B3 for 1700 ms
+    let trace = "3000 ms: cut controllers > B1 for 1700 ms
         3200 ms: switch a; 3600 ms: switch a; 4000 ms: switch a; 4400 ms: switch a";
     let (_, without) = compare(trace, Mutant::BelievesLateNotices);
     assert!(broken(&without).contains(&"S2"), "some replica goes back to an older epoch");
@@ -305,7 +305,7 @@ const RARE: [(Mutant, &str, &str); 23] = [
     (
         Mutant::TakesUnreachableForDead,
         "S6",
-        "3000 ms: break controllers and a.master; 3000.2 ms: cut a.master > controllers for 1400 ms",
+        "3000 ms: break controllers and a.master; 3000.5 ms: cut a.master > controllers for 1400 ms",
     ),
     (
         Mutant::HidesHostRestart,

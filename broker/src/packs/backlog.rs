@@ -33,7 +33,8 @@ impl Keeper {
         if kept.is_empty() {
             return Ok(());
         }
-        let lacks_room = disk_space::space(&broker.config.root()).is_nearly_full(&broker.live());
+        let lacks_room =
+            shelves.is_simulated() || disk_space::space(&broker.config.root()).is_nearly_full(&broker.live());
         let (unread, read) = node::task::blocking(move || split_unread(&broker, kept)).await?;
         let (whole, absent) = unread.into_iter().partition::<Vec<_>, _>(|it| shelves.copy_of(it) == Some(Copy::Whole));
         let evicted = absent.into_iter().chain(whole.into_iter().rev().take(MAX_EVICTIONS));

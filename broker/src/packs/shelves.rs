@@ -46,6 +46,11 @@ impl Shelves {
         Shelves { config: config.clone(), bucket, opened, writing, copies, repaired, failure }
     }
 
+    /// A simulation brings its own bucket, and has no disk for packs.
+    pub(super) fn is_simulated(&self) -> bool {
+        self.bucket.get().is_some()
+    }
+
     pub(crate) fn write_to(&self, history: Option<History>) {
         *self.writing.lock() = history;
     }

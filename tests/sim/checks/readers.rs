@@ -30,6 +30,8 @@ pub struct Readers {
     queues: [ReadQueue; QUEUES],
     /// Topics whose creation was acknowledged, with the first epoch in which it was.
     topics: BTreeMap<u32, Epoch>,
+    /// Controllers without their state cannot tell that an election has lost nothing, so consumers may be moved back.
+    pub(super) may_repeat: bool,
 }
 
 impl Readers {
@@ -136,7 +138,8 @@ impl GroundTruth {
     /// S3: a queue never becomes shorter than what consumers have read. What they have read may expire.
     pub fn consumer_moved(&mut self, queue: usize, from: i64, to: i64) {
         let it = &self.readers.queues[queue];
-        if self.readers_are_promised() && (to < from || !it.between(it.read_to, to).is_empty()) {
+        let is_wrong = if to < from { !self.readers.may_repeat } else { !it.between(it.read_to, to).is_empty() };
+        if self.readers_are_promised() && is_wrong {
             self.fail("S3", format!("a consumer at {from} of queue {queue} is told to go on at {to}"));
         }
     }
