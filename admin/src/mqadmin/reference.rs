@@ -25,8 +25,8 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
 - `cloneGroupOffset` copies no retries. A note says how many the first group still has in its retry topics.
 - `queryMsgById -s true` sends a copy that waits for nothing. That of a dead letter goes to its own group only.
 - A lag counts no expired messages. For a group that is behind them, `#Consumer Offset` is the queue's first offset.
-- `deleteTopic` also ends the delayed messages, timers and open transactions of the topic. The metrics count them as
-  waiting until they are due. [`undeleteTopic`](OPERATING.md#undo-the-deletion-of-a-topic) brings a topic back.
+- `deleteTopic` also takes the delayed messages, timers and open transactions of the topic. The metrics count them as
+  waiting until they are due. [`undeleteTopic`](OPERATING.md#undo-the-deletion-of-a-topic) brings all of it back.
 - `updateTopicList` and `updateSubGroupList` also read the file of `exportMetadata`. With `-c` that file has the sum of
   all masters' queues, and each master would get so many: export with `-b`.
 - The tracks of a message come from its [trace](TRACE.md). For RocketMQ's brokers they say `CONSUMED` whenever the

@@ -17,6 +17,8 @@ use std::time::Duration;
 const PLAIN_MESSAGES: usize = 4;
 const DEAD_LETTERS: &str = "%DLQ%billing";
 const WATCHER: &str = "support";
+/// A set tells the others within a second what its groups read. Real files take hours to expire.
+const MIN_EXPIRY_MS: i64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -72,6 +74,8 @@ struct Run<S> {
     transactions: Vec<Transaction>,
     /// The newest plain message that the pulling group has got from each queue since it was last moved.
     newest_pulled: BTreeMap<(Topic, Set, i32), Id>,
+    /// When a group has last begun to read a topic.
+    began_ms: i64,
 }
 
 /// Leaves out the steps that the site or the model does not allow, so that any part of a seed can be played.
@@ -82,8 +86,15 @@ pub fn play<S: Site>(steps: &[Step], timeout: Duration) -> Result<(), Failure> {
     let mut played = 0;
     let all = AssertUnwindSafe(|| {
         let (site, model) = (S::start(steps.first() == Some(&Step::Archive)), Model::new());
-        let mut run =
-            Run { site, model, timeout, last_id: 0, transactions: Vec::new(), newest_pulled: BTreeMap::new() };
+        let mut run = Run {
+            site,
+            model,
+            timeout,
+            last_id: 0,
+            transactions: Vec::new(),
+            newest_pulled: BTreeMap::new(),
+            began_ms: 0,
+        };
         run.apply(false, false)?;
         run.check_settings()?;
         for step in steps {
@@ -191,6 +202,9 @@ impl<S: Site> Run<S> {
         for set in self.model.sets().repeat(3) {
             self.eventually(Rule::Refusal, |run| run.client(set).call(filler.clone(), &[queries::OK]))?;
         }
+        while self.model.sets().len() > 1 && self.site.now_ms() < self.began_ms + MIN_EXPIRY_MS {
+            self.site.pause();
+        }
         self.site.age_files();
         Ok(())
     }
@@ -251,6 +265,7 @@ impl<S: Site> Run<S> {
         for (group, topic) in self.readers() {
             if self.model.topics.get_mut(&topic).is_some_and(|life| life.readers.insert(group)) {
                 self.read(group, topic, Verdict::Consumed)?;
+                self.began_ms = self.site.now_ms();
             }
         }
         Ok(())

@@ -85,7 +85,8 @@ impl Driver {
     pub fn start_trusting(sdk: Sdk, authority: &Path) -> Arc<Driver> {
         Driver::spawn(Library::Newest(sdk.language), |home| {
             let mut command = sdk.command(Program::Driver, home);
-            command.env("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", authority);
+            // Go's driver has a variable of its own, because a host behind a proxy may set gRPC's for all programs.
+            command.env("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", authority).env("BATON_AUTHORITY", authority);
             command
         })
     }

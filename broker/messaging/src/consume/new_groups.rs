@@ -148,12 +148,20 @@ pub fn first_since_creation(broker: &Broker, queue: &GroupQueue) -> Option<i64> 
     Some(broker.queues.get(&queue.topic, queue.queue_id).offset_not_after(since))
 }
 
-/// Where groups begin in the topics for which they are declared, and have no offsets yet: by topic and group, then by
-/// queue. These are not committed, because a consumer that wants the first offset begins before them.
+/// Where groups begin in the topics for which they are declared or which they read in other sets, and have no offsets
+/// here yet: by topic and group, then by queue. These are not committed, because a consumer that wants the first offset
+/// begins before them.
 pub fn owed(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), BTreeMap<i32, i64>> {
     let mut owed = BTreeMap::new();
     for SubscriptionGroupConfig { group_name: group, topics, .. } in settings.groups.iter() {
-        for (topic, since) in topics.iter().flatten() {
+        let mut since_by_topic = topics.clone().unwrap_or_default();
+        let reads = settings.declaration.group(group).into_iter().flat_map(|it| &it.reads);
+        let elsewhere = reads.filter(|(set, _)| **set != broker.config.broker_name).flat_map(|(_, topics)| topics);
+        for (topic, since) in elsewhere.filter(|(topic, _)| settings.topics.get(topic).is_some()) {
+            let since = since - DISCOVERY.get() as i64;
+            since_by_topic.entry(topic.clone()).and_modify(|it| *it = since.min(*it)).or_insert(since);
+        }
+        for (topic, since) in &since_by_topic {
             // A broadcasting group never gets offsets.
             let broadcasts = || broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
             if !broker.catalog.has_offsets(group, topic) && !broadcasts() {

@@ -2,8 +2,8 @@
 //! a topic with a long `reserve.time`, and for what a command has freed lately. A message that a pack has keeps
 //! nothing.
 //!
-//! A group counts for the topics in which it has an offset or for which it is declared, and for their retry topics.
-//! These keep nothing:
+//! A group counts for the topics in which it has an offset in any set or for which it is declared, and for their retry
+//! topics. These keep nothing:
 //! - the groups of tools, and broadcasting groups, whose offsets only their consumers know;
 //! - a group in a topic that lets unread messages expire;
 //! - a group in a queue whose next message for it has expired already, until it reads there again. So a group that was

@@ -47,7 +47,7 @@ func verifyServers(caFile string) {
 }
 
 func main() {
-	if caFile := os.Getenv("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"); caFile != "" {
+	if caFile := os.Getenv("BATON_AUTHORITY"); caFile != "" {
 		verifyServers(caFile)
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
