@@ -331,7 +331,7 @@ class Cluster(IsolatedTest):
 
     def test_a_chart_without_secrets_is_upgraded_only_with_the_step(self) -> None:
         self.start_no_pods()
-        self.use_last_chart()
+        self.use_chart_of(CHART_WITHOUT_SECRETS)
         self.apply()
         self.chart, values = CHART, self.values
         for half in ({}, *({key: it} for key, it in OPEN.items())):

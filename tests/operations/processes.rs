@@ -155,7 +155,8 @@ impl Processes {
     fn apply<'a>(&self, file: &ClusterFile, options: impl Iterator<Item = &'a str>) -> Answered<()> {
         let topic = |(name, attributes): (&&str, &BTreeMap<String, String>)| {
             let mut attributes = attributes.clone();
-            json!({ "name": name, "type": attributes.remove("message.type"), "queues": QUEUES, "attributes": attributes })
+            let kind = attributes.remove("message.type");
+            json!({ "name": name, "type": kind, "queues": QUEUES, "attributes": attributes })
         };
         let groups = Vec::from_iter(file.groups.iter().map(|name| json!({ "name": name })));
         let file = json!({ "topics": Vec::from_iter(file.topics.iter().map(topic)), "groups": groups }).to_string();
