@@ -200,3 +200,16 @@ fn no_order_of_commands_loses_a_message() {
 fn a_new_topic_inherits_nothing_of_one_that_was_deleted_a_moment_ago() {
     operations::play::<Simulated>("Declare Orders Reserved; Delete Orders; Declare Orders Default");
 }
+
+#[test]
+fn a_further_set_keeps_messages_for_groups_that_have_read_only_the_first() {
+    operations::play::<Simulated>("AddSet; Send Payments Plain B; Expire");
+}
+
+#[test]
+fn an_undeleted_topic_keeps_its_messages_when_its_set_restarts_at_once() {
+    operations::play::<Simulated>(
+        "AddSet; Send Payments Plain B; Expire; Update Payments Reserved; Delete Payments; Undelete Payments; \
+         Consume; StopSet",
+    );
+}

@@ -9,6 +9,7 @@ use crate::error::ChangeError;
 use crate::waiting::GroupQueue;
 use crate::waiting::pop::retry_topics;
 use catalog::attributes::{self, Attributes, HOUR_MS};
+use catalog::declaration::Kind;
 use catalog::groups::declared_since;
 use catalog::holds::{FirstOffsets, Hold, lower};
 use catalog::{Change, Settings};
@@ -93,6 +94,12 @@ pub(super) fn resume(broker: &Broker, readers: Vec<(String, String)>) {
             }
         }
     }
+}
+
+/// Keeps an undeleted topic until the other sets have said again which groups read it. One of them may be down.
+pub(super) fn until_readers_are_known(broker: &Broker, topic: &str) -> Option<Change> {
+    let has_other_sets = broker.catalog.settings().declaration.names(Kind::Set).nth(1).is_some();
+    has_other_sets.then(|| hold(broker, vec![(topic.to_owned(), unread(broker, "", topic))]))?
 }
 
 fn hold(broker: &Broker, freed: Vec<(String, FirstOffsets)>) -> Option<Change> {

@@ -65,6 +65,8 @@ fn as_it_is(broker: &Broker, topic: &str, kept_until: i64) -> Option<(DeletedTop
     let mut kept = holds::reserved(broker, &config);
     lower(&mut kept, &unread.iter().map(|it| (it.queue_id, it.offsets.start)).collect());
     lower(&mut kept, &settings.topics.holds().of(topic, wall_ms()));
+    let owed = crate::consume::owed(broker, &settings);
+    owed.iter().filter(|((of, _), _)| of == topic).for_each(|(_, offsets)| lower(&mut kept, offsets));
     if queues.has_packs(topic) {
         // The packs come back, and must have no hole behind them.
         kept.extend(queues.ids(topic).into_iter().map(|id| (id, 0)));
@@ -93,7 +95,11 @@ pub fn kept_for_undeletion(broker: &Broker, now_ms: i64) -> Offset {
     let deleted = settings.topics.deleted();
     let stays = |it: &DeletedTopic| now_ms < it.kept_until || deleted.is_pending(&it.config.topic_name);
     let kept = deleted.all().filter(|it| stays(it) && !it.ends.is_empty());
-    kept.map(|it| it.first_unread).fold(first_parked_position(broker), Offset::min)
+    // Until this replica has the queues back, neither offsets nor `reserve.time` keep anything.
+    let lacking = deleted.undeleted.iter().filter(|(topic, _)| broker.lacks_undeleted(&settings, topic));
+    kept.map(|it| it.first_unread)
+        .chain(lacking.map(|(_, mark)| mark.from))
+        .fold(first_parked_position(broker), Offset::min)
 }
 
 /// Undoes the last deletion of a topic. If that is undone already, it changes nothing unless the caller wants the
@@ -144,7 +150,8 @@ pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionErro
         }
         if let Some(deleted) = mark.pending.filter(|_| broker.is_master()) {
             restore_offsets(broker, &deleted).await?;
-            broker.change(vec![Change::EndUndeletion(topic)]).await?;
+            let hold = holds::until_readers_are_known(broker, &topic);
+            broker.change(hold.into_iter().chain([Change::EndUndeletion(topic)]).collect()).await?;
         }
         broker.wake_consumers();
         broker.waiting.has_parked.notify_one();
