@@ -43,6 +43,7 @@ fn keys() -> Vec<String> {
 impl Site for Processes {
     const TARGET: &str = "operations";
     const HAS_TOOLS: bool = true;
+    const HAS_INDEX: bool = true;
 
     fn start(has_archive: bool) -> Processes {
         let archive = has_archive.then(|| tempfile::tempdir().expect("temporary folder"));

@@ -48,6 +48,7 @@ fn id(set: Set) -> SetId {
 impl Site for Simulated {
     const TARGET: &str = "sim-operations";
     const HAS_TOOLS: bool = false;
+    const HAS_INDEX: bool = false;
 
     fn start(has_archive: bool) -> Simulated {
         let quiet = Profile { sets: 2, clients: 0, faults_until: u64::MAX, ..Profile::quiet_with_ledger() };

@@ -328,7 +328,7 @@ impl<S: Site> Run<S> {
         let header = self.transactions[at].request.clone();
         let request = |run: &mut Self| run.client(set).end(&header, end);
         match ended {
-            Some(first) if first != end && request(self).is_ok() => {
+            Some(first) if first != end && S::HAS_INDEX && request(self).is_ok() => {
                 return Err((Rule::Withdrawn, format!("message {id}: {end:?} succeeds after {first:?}")));
             }
             Some(_) => return Ok(()),

@@ -60,6 +60,8 @@ pub trait Site: Sized {
     const TARGET: &str;
     /// Whether commands go through the tools. Otherwise the site sends their requests itself.
     const HAS_TOOLS: bool;
+    /// Whether the brokers have `messageIndexEnable`. Without it they cannot look up how a transaction has ended.
+    const HAS_INDEX: bool;
 
     fn start(has_archive: bool) -> Self;
 
