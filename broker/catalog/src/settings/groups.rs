@@ -62,11 +62,6 @@ impl GroupTable {
         self.groups.values().map(|it| &**it)
     }
 
-    /// The groups that are declared for a topic.
-    pub fn declared_for<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a str> {
-        self.iter().filter(move |group| declared_since(group, topic).is_some()).map(|group| &*group.group_name)
-    }
-
     pub fn count(&self) -> usize {
         self.groups.size()
     }

@@ -2,7 +2,7 @@
 //!
 //! A group that wants only new messages gets all since its creation, however late its first consumer comes. Once it has
 //! begun to read, it is an old group, and gets of a further topic what has come since shortly before it subscribed.
-//! Any group that is declared for a topic gets all since then, and these messages stay until it comes ([`owed`]).
+//! A group that is declared for a topic, or reads it in another set, gets all since then ([`owed_since`]).
 //!
 //! A group begins in all queues of a topic at once. So a queue without an offset was added later, and the group gets
 //! all its messages. The same holds for a further set, because the declaration says since when the group reads.
@@ -120,9 +120,8 @@ fn wanted_since(broker: &Broker, group: &str, topic: &str, queues: i32) -> i64 {
         broker.queues.get(topic, queue_id).local_time((next > 0).then(|| next - 1)?)
     };
     let outage = (0..queues).filter_map(last_before).max();
-    let elsewhere = reads_elsewhere_since(broker, &broker.catalog.settings(), group, topic);
-    let lately = outage.into_iter().chain(elsewhere).fold(subscribed, i64::min) - DISCOVERY.get() as i64;
-    let lately = declared(broker, group, topic).map_or(lately, |declared| declared.min(lately));
+    let lately = outage.map_or(subscribed, |outage| outage.min(subscribed)) - DISCOVERY.get() as i64;
+    let lately = owed_since(broker, &broker.catalog.settings(), group, topic).map_or(lately, |owed| owed.min(lately));
     match created(broker, group) {
         Some(created) => created.min(lately),
         // The topic was deleted and created again. The group may have read it, and has lost its offsets with it.
@@ -136,31 +135,47 @@ fn created(broker: &Broker, group: &str) -> Option<i64> {
     broker.catalog.settings().groups.get(group)?.begins_at
 }
 
-/// Since when a group is declared for a topic.
-fn declared(broker: &Broker, group: &str, topic: &str) -> Option<i64> {
-    declared_since(broker.catalog.settings().groups.get(group)?, topic)
+/// From when on a group is owed the messages of a topic in which it has no offsets here: wall clock in ms. That is
+/// since it was declared for the topic, or has begun to read it in another set.
+pub(crate) fn owed_since(broker: &Broker, settings: &Settings, group: &str, topic: &str) -> Option<i64> {
+    let declared = declared_since(settings.groups.get(group)?, topic);
+    let elsewhere = reads_elsewhere_since(broker, settings, group, topic).map(|since| since - DISCOVERY.get() as i64);
+    declared.into_iter().chain(elsewhere).min()
 }
 
-/// For a consumer that chooses its beginning itself: the first message of a queue since its group was created, or was
-/// declared for the topic. `None` for another old group.
+/// [`owed_since`] for each topic of a group.
+pub(crate) fn owed_topics(
+    broker: &Broker,
+    settings: &Settings,
+    group: &SubscriptionGroupConfig,
+) -> BTreeMap<String, i64> {
+    let name = &group.group_name;
+    let read = settings.declaration.group(name).into_iter().flat_map(|entry| entry.reads.values()).flatten();
+    let topics = group.topics.iter().flatten().chain(read.filter(|(topic, _)| settings.topics.get(topic).is_some()));
+    topics.filter_map(|(topic, _)| Some((topic.clone(), owed_since(broker, settings, name, topic)?))).collect()
+}
+
+/// The groups for which the messages of a topic are kept.
+pub(crate) fn readers_of(broker: &Broker, settings: &Settings, topic: &str) -> BTreeSet<String> {
+    let owed = settings.groups.names().filter(|group| owed_since(broker, settings, group, topic).is_some());
+    let all = broker.catalog.groups_of(topic).into_iter().chain(owed.map(str::to_owned));
+    all.filter(|group| super::is_reader(broker, settings, group)).collect()
+}
+
+/// For a consumer that chooses its beginning itself: the first message of a queue since its group was created, or that
+/// the group is owed. `None` for another old group.
 pub fn first_since_creation(broker: &Broker, queue: &GroupQueue) -> Option<i64> {
-    let since = created(broker, &queue.group).into_iter().chain(declared(broker, &queue.group, &queue.topic)).min()?;
+    let owed = owed_since(broker, &broker.catalog.settings(), &queue.group, &queue.topic);
+    let since = created(broker, &queue.group).into_iter().chain(owed).min()?;
     Some(broker.queues.get(&queue.topic, queue.queue_id).offset_not_after(since))
 }
 
-/// Where groups begin in the topics for which they are declared or which they read in other sets, and have no offsets
-/// here yet: by topic and group, then by queue. These are not committed, because a consumer that wants the first offset
-/// begins before them.
+/// Where groups begin in the topics that they are owed: by topic and group, then by queue. These offsets are not
+/// committed, because a consumer that wants the first offset begins before them.
 pub fn owed(broker: &Broker, settings: &Settings) -> BTreeMap<(String, String), BTreeMap<i32, i64>> {
     let mut owed = BTreeMap::new();
-    for SubscriptionGroupConfig { group_name: group, topics, .. } in settings.groups.iter() {
-        let mut since_by_topic = topics.clone().unwrap_or_default();
-        let reads = settings.declaration.group(group).into_iter().flat_map(|it| &it.reads);
-        let elsewhere = reads.filter(|(set, _)| **set != broker.config.broker_name).flat_map(|(_, topics)| topics);
-        for (topic, since) in elsewhere.filter(|(topic, _)| settings.topics.get(topic).is_some()) {
-            let since = since - DISCOVERY.get() as i64;
-            since_by_topic.entry(topic.clone()).and_modify(|it| *it = since.min(*it)).or_insert(since);
-        }
+    for settings_of_group in settings.groups.iter() {
+        let (group, since_by_topic) = (&settings_of_group.group_name, owed_topics(broker, settings, settings_of_group));
         for (topic, since) in &since_by_topic {
             // A broadcasting group never gets offsets.
             let broadcasts = || broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
@@ -204,8 +219,8 @@ fn reads_elsewhere_since(broker: &Broker, settings: &Settings, group: &str, topi
     settings.declaration.group(group)?.reads_elsewhere_since(&broker.config.broker_name, topic)
 }
 
-/// Gives the groups of topics that have just come to this set their offsets here. So their messages count as unread,
-/// and are kept, however long the groups stay away.
+/// Commits what groups are owed of the topics that have just come to this set. These have no history here from which a
+/// consumer could choose, and the offsets outlast the sets in which the groups have begun.
 pub(crate) fn begin_as_elsewhere(broker: &Broker, settings: &Settings, topics: &[&str]) {
     let (declaration, set) = (&settings.declaration, &broker.config.broker_name);
     let is_new_here = |name: &&str| declaration.topic(name).is_some_and(|it| !it.placements.contains_key(set));

@@ -2,9 +2,9 @@
 
 use super::plan::{fills_disk, has_unread};
 use crate::broker::Broker;
+use crate::consume::new_groups::owed_since;
 use crate::consume::unread::{UnreadMessages, is_reader};
 use catalog::attributes::{self, Limits};
-use catalog::groups::declared_since;
 use catalog::{Pack, PackState};
 use node::clock::wall_ms;
 use proto::body::{TopicConfig, TopicStorage};
@@ -82,7 +82,8 @@ pub(crate) fn owed_bytes(broker: &Broker, config: &TopicConfig) -> u64 {
     let newcomers = settings.groups.iter().filter(|group| !groups.contains(&group.group_name));
     let kept_ms = attributes::reserved_ms(config).or(groups.is_empty().then(|| broker.store.reserved_ms()));
     let kept_since = kept_ms.map(|ms| wall_ms().saturating_sub(ms));
-    let since = newcomers.filter_map(|group| declared_since(group, topic)).chain(kept_since).min();
+    let since =
+        newcomers.filter_map(|group| owed_since(broker, &settings, &group.group_name, topic)).chain(kept_since).min();
     let of_queue = |queue_id| {
         let queue = broker.queues.get(topic, queue_id);
         let unread = offsets.iter().map(|offsets| offsets.get(&queue_id).copied().unwrap_or(0));

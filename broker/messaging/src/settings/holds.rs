@@ -4,12 +4,12 @@
 //! with a [`Hold`], which keeps the log and the packs as a group would. Deleted topics are in `undeletions`.
 
 use crate::broker::Broker;
+use crate::consume::new_groups::{owed_since, owed_topics, readers_of};
 use crate::consume::unread::is_reader;
 use crate::error::ChangeError;
 use crate::waiting::GroupQueue;
 use crate::waiting::pop::retry_topics;
 use catalog::attributes::{self, Attributes, HOUR_MS};
-use catalog::declaration::Kind;
 use catalog::groups::declared_since;
 use catalog::holds::{FirstOffsets, Hold, lower};
 use catalog::{Change, Settings};
@@ -48,7 +48,8 @@ pub(super) fn with_holds(broker: &Broker, mut changes: Vec<Change>) -> Vec<Chang
             unread_of_group(broker, &settings, &wanted.group_name, dropped)
         }
         Change::RemoveGroup(group) => {
-            let topics = &broker.catalog.topics_of(group) | &declared_topics(&settings, group);
+            let owed = settings.groups.get(group).map(|group| owed_topics(broker, &settings, group));
+            let topics = &broker.catalog.topics_of(group) | &owed.into_iter().flatten().map(|it| it.0).collect();
             unread_of_group(broker, &settings, group, topics)
         }
         _ => Vec::new(),
@@ -96,12 +97,6 @@ pub(super) fn resume(broker: &Broker, readers: Vec<(String, String)>) {
     }
 }
 
-/// Keeps an undeleted topic until the other sets have said again which groups read it. One of them may be down.
-pub(super) fn until_readers_are_known(broker: &Broker, topic: &str) -> Option<Change> {
-    let has_other_sets = broker.catalog.settings().declaration.names(Kind::Set).nth(1).is_some();
-    has_other_sets.then(|| hold(broker, vec![(topic.to_owned(), unread(broker, "", topic))]))?
-}
-
 fn hold(broker: &Broker, freed: Vec<(String, FirstOffsets)>) -> Option<Change> {
     let until = broker.undoable_until();
     let holds = freed.into_iter().filter_map(|(topic, mut from)| {
@@ -120,9 +115,7 @@ fn freed_by_attributes(broker: &Broker, settings: &Settings, topic: &str, wanted
         freed = reserved(broker, present);
     }
     if attributes::expires_unread(&wanted) && !attributes::expires_unread(present) {
-        let mut readers = broker.catalog.groups_of(topic);
-        readers.extend(settings.groups.declared_for(topic).map(str::to_owned));
-        readers.retain(|group| is_reader(broker, settings, group));
+        let readers = readers_of(broker, settings, topic);
         // So it is with dead letters that no group reads.
         if readers.is_empty() && group_of(topic).is_some() {
             freed = unread(broker, "", topic);
@@ -149,8 +142,9 @@ fn unread_of_group(
     mut topics: BTreeSet<String>,
 ) -> Vec<(String, FirstOffsets)> {
     let reads = is_reader(broker, settings, group);
-    let declared = declared_topics(settings, group);
-    let is_owed = |topic: &String| broker.catalog.has_offsets(group, topic) || declared.contains(topic);
+    let is_owed = |topic: &String| {
+        broker.catalog.has_offsets(group, topic) || owed_since(broker, settings, group, topic).is_some()
+    };
     topics.retain(|topic| reads && !light_queue::is_light(topic) && is_owed(topic));
     topics.retain(|topic| !queues::expires_unread(settings, topic));
     let own = topics.iter().filter(|topic| group_of(topic).is_none());

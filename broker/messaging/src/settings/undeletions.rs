@@ -150,8 +150,7 @@ pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionErro
         }
         if let Some(deleted) = mark.pending.filter(|_| broker.is_master()) {
             restore_offsets(broker, &deleted).await?;
-            let hold = holds::until_readers_are_known(broker, &topic);
-            broker.change(hold.into_iter().chain([Change::EndUndeletion(topic)]).collect()).await?;
+            broker.change(vec![Change::EndUndeletion(topic)]).await?;
         }
         broker.wake_consumers();
         broker.waiting.has_parked.notify_one();

@@ -1,6 +1,7 @@
 //! Finds the messages that a change of a topic would take from its groups.
 
 use crate::broker::Broker;
+use crate::consume::new_groups::readers_of;
 use crate::consume::unread::is_reader;
 use catalog::attributes::is_fifo;
 use node::clock::monotonic_ms;
@@ -18,10 +19,7 @@ pub(super) struct Unread {
 }
 
 pub(super) fn unread(broker: &Broker, topic: &str) -> Vec<Unread> {
-    let settings = broker.catalog.settings();
-    let mut groups = broker.catalog.groups_of(topic);
-    groups.extend(settings.groups.declared_for(topic).map(str::to_owned));
-    groups.retain(|it| is_reader(broker, &settings, it));
+    let groups = readers_of(broker, &broker.catalog.settings(), topic);
     let of_queue = |queue_id| {
         let (min, end) = broker.queues.get(topic, queue_id).bounds()?;
         let offsets = groups.iter().map(|it| (broker.catalog.offset(it, topic, queue_id).unwrap_or(min), Some(it)));

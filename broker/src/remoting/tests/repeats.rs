@@ -179,7 +179,13 @@ async fn a_connection_that_got_no_success_repeats_its_send() {
     assert_eq!(attempt().await, (response::FLUSH_SLAVE_TIMEOUT, "0".into()));
     let end = broker.broker().store.max_offset();
     slave.write_i64(end).await.expect("acknowledged");
-    broker.until(|_| broker.broker().store.confirm_offset() == end).await;
+    // The silent slave may have left the set, and is back only when the master has read that.
+    let is_back = async {
+        while broker.broker().log_confirmed().await != ha::Ack::Acknowledged {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, is_back).await.expect("the slave is in sync");
     assert_eq!(attempt().await, (response::SUCCESS, "0".into()));
     broker.stop().await;
 }

@@ -254,7 +254,11 @@ impl Master<'_> {
         let mut tells_of_queues = !entries.is_empty();
         for Key { name, .. } in self.of_kind(keys, Kind::Group) {
             let mut read = broker.catalog.topics_of(name);
-            read.retain(|topic| settings.topics.get(topic).is_some() && broker.is_declarable(topic));
+            read.retain(|topic| settings.topics.get(topic).is_some());
+            // After an undeletion the other sets still have to know since when the group reads.
+            let deleted = settings.topics.deleted().all().filter(|topic| topic.offsets.contains_key(&**name));
+            read.extend(deleted.map(|topic| topic.config.topic_name.clone()));
+            read.retain(|topic| broker.is_declarable(topic));
             let entry = recorder.group(name, read, queues.records_in_groups.then_some(&queues), wall_ms());
             if let Some(Value::Group(group)) = entry.as_ref().and_then(|entry| entry.value.as_ref()) {
                 tells_of_queues |= group.finished.contains_key(set);
