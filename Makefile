@@ -46,7 +46,7 @@ programs: BUILT := debug
 build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
-.PHONY: fast-try regressions on-linux lint-tools check upgrade release-fixtures released-programs
+.PHONY: fast-try regressions on-linux lint-tools advisories check upgrade release-fixtures released-programs
 .PHONY: test-long second-tier large book dev picture dist image dist-test packed-program versus elections operations sim-operations
 
 define HELP
@@ -60,6 +60,7 @@ Build
   book          the manual as a book with search; `picture` takes the console's picture
 Test
   lint, check   format and lints; with the crates' own tests, before each commit
+  advisories    known faults of the crates that Baton uses; needs GitHub
   test          also the simulation and the first tier of real processes (ONLY=name)
   test-long     the second tier, and then each of the following, for some hours:
     sim           simulated clusters (SEEDS=1000 SEED=1, or SCHEDULE='seed 17')
@@ -151,6 +152,10 @@ released-programs: programs
 
 lint: lint-tools
 	@$(XTASK) lint
+
+# No part of `make test`, because RustSec's database is on GitHub, and changes without a commit here.
+advisories:
+	@deny=$$(sh scripts/tool.sh cargo-deny 0.19.0) && "$$deny" --workspace --locked check advisories
 
 # The same seed gives the same faults, but real processes may react differently each time.
 # CONTROL=java strikes RocketMQ's own servers, and counts what they lose.

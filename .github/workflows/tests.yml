@@ -49,3 +49,14 @@ jobs:
         with:
           name: junit
           path: target/nextest/default/junit.xml
+
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup update stable
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: make advisories

@@ -2,6 +2,7 @@
 
 mod configuration;
 mod configuration_page;
+mod dependencies;
 mod layers;
 mod links;
 mod manual;
