@@ -26,6 +26,11 @@ impl JavaProject {
         folder.inspect_err(skip).ok().map(|folder| JavaProject { folder })
     }
 
+    /// Returns the folder with the project's libraries.
+    pub fn libraries(&self) -> &Path {
+        &self.folder
+    }
+
     /// The client writes its logs below `home`.
     pub fn command(&self, class: &str, home: &Path) -> Command {
         let mut java = Command::new("java");

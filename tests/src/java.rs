@@ -260,14 +260,14 @@ pub(crate) fn class_path() -> Result<String, String> {
     Ok(format!("{}/*:{}", libraries.display(), classes.display()))
 }
 
-/// Returns the folder with the cached libraries. Fetches them first if necessary.
-fn libraries(pom: &str) -> Result<PathBuf, String> {
+/// Returns the folder with the cached libraries of `pom`, a path from `tests/`. Fetches them first if necessary.
+pub fn libraries(pom: &str) -> Result<PathBuf, String> {
     succeeds(Command::new("javac").arg("-version"))?;
     let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join(pom);
     // The folder's name contains a checksum of the list of libraries, so a changed list is fetched anew.
     let list = crc32fast::hash(&std::fs::read(&pom).expect("a source file"));
     cached(&format!("java-peer-{VERSION}-{list:08x}"), |folder| {
-        loudly(&format!("fetching RocketMQ {VERSION} for Java from Maven Central"));
+        loudly(&format!("fetching the libraries of {} from Maven Central", pom.display()));
         fetch_libraries(&pom, folder)
     })
 }
@@ -318,7 +318,7 @@ fn compile(libraries: &Path) -> Result<PathBuf, String> {
 }
 
 /// Returns this folder of the user's cache. If it is missing, `fetch` creates and fills it.
-pub(crate) fn cached(name: &str, fetch: impl FnOnce(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
+pub fn cached(name: &str, fetch: impl FnOnce(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
     let home = std::env::var("HOME").map_err(|_| "HOME is not set".to_owned())?;
     let cache = Path::new(&home).join(".cache/baton");
     let folder = cache.join(name);
@@ -345,7 +345,7 @@ pub(crate) fn locked(path: &Path) -> Result<File, String> {
     file.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-pub(crate) fn succeeds(command: &mut Command) -> Result<(), String> {
+pub fn succeeds(command: &mut Command) -> Result<(), String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let run = command.output().map_err(|error| format!("`{program}` does not run: {error}"))?;
     if run.status.success() { Ok(()) } else { Err(format!("`{program}` failed ({}):\n{}", run.status, text(&run))) }

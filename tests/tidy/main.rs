@@ -3,6 +3,7 @@
 mod configuration;
 mod configuration_page;
 mod dependencies;
+mod languages;
 mod layers;
 mod links;
 mod manual;
