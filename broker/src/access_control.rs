@@ -6,8 +6,8 @@ use anyhow::Context;
 use arc_swap::ArcSwap;
 use auth::{Authorization, Caller, Edit, PlainAcl, PlainAclFiles, Received, Rules, Whitelist};
 use catalog::{Catalog, Settings};
+use config::Config;
 use messaging::Broker;
-use messaging::config::Config;
 use node::atomic_file::{self, Readers};
 use node::audit::Admission;
 use node::clock::wall_ms;
@@ -147,7 +147,8 @@ pub fn login(broker: &Arc<Broker>) -> Option<Login> {
 /// system topics.
 fn topic_at(broker: &Broker, offset: Offset) -> Option<String> {
     let in_log = broker.store.message_at(offset).ok()?.map(MessageBytes::InLog);
-    let record = in_log.or_else(|| broker.queues.cached_message_at(offset).map(MessageBytes::InMemory))?;
+    let record = in_log
+        .or_else(|| broker.queues.cached_message_at(queues::LogOffset::new(offset)).map(MessageBytes::InMemory))?;
     let record = Record::decode(&record).ok()?;
     let real = properties::get(record.properties, properties::REAL_TOPIC).filter(|_| is_system_topic(record.topic));
     Some(real.unwrap_or(record.topic).to_owned())

@@ -6,8 +6,7 @@ use crate::server::Server;
 use crate::stop::stopped;
 use catalog::table_sizes::Watched;
 use ha::{Role, RoleState};
-use messaging::Broker;
-use messaging::settings::{self, LiteExpiry};
+use messaging::{Broker, LiteExpiry};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
@@ -53,7 +52,7 @@ pub async fn follow_role(server: Arc<Server>, stop: CancellationToken) {
         let state = role.borrow_and_update().clone();
         server.copies.members_changed(&state);
         // A mastership may have ended, and another one begun at the same epoch, since the last look.
-        let began = server.broker.promoted_ms().filter(|_| state.role == Role::Master);
+        let began = server.broker.replica.promoted_ms().filter(|_| state.role == Role::Master);
         let mastership = (state.role.clone(), state.master_epoch, state.broker_id, began);
         if acted_on.as_ref() != Some(&mastership) {
             acted_on = Some(mastership);
@@ -94,7 +93,7 @@ async fn apply_role(server: &Server, state: &RoleState, stop: &CancellationToken
         crate::disk::deleted_waiting::warn(broker);
         broker.promote(epoch, stop).await;
     }
-    broker.register_soon();
+    broker.topics.register_soon();
     // The waiting pulls read again, because another role may answer them differently.
     broker.wake_consumers();
 }
@@ -110,7 +109,7 @@ pub async fn every_second(server: Arc<Server>, stop: CancellationToken) {
             let advice = "start the other replicas with the same `brokerName`, or ask `mqadmin explain` about them";
             tracing::warn!(name, advice, "this broker set has had one in-sync replica for minutes: nothing is copied");
         }
-        broker.statistics.sample(monotonic_ms(), jiff::ZonedDateTime::now().date());
+        broker.replica.statistics.sample(monotonic_ms(), jiff::ZonedDateTime::now().date());
         if second % EXPIRY_PERIOD == 0 {
             server.expire_clients();
             broker.expire_consumers();
@@ -135,7 +134,7 @@ pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
         if version > marked && version >= LOWEST_VERSION && adopt_format(&broker, version).await {
             marked = version;
         }
-        if !broker.serves_groups() {
+        if !broker.replica.serves_groups() {
             broker.catalog.seal_locally(broker.store.confirmed_records_end());
         }
         broker.catalog.flush_journal().await;
@@ -171,7 +170,7 @@ pub async fn notify_consumers(server: Arc<Server>, stop: CancellationToken) {
 }
 
 pub async fn save_offsets(broker: Arc<Broker>, stop: CancellationToken) {
-    let period = || Duration::from_millis(broker.live().flush_consumer_offset_interval.max(1));
+    let period = || Duration::from_millis(broker.replica.live().flush_consumer_offset_interval.max(1));
     while !stopped(&stop, period()).await {
         save_offsets_now(&broker).await;
         broker.catalog.renew_backups().await;
@@ -184,7 +183,7 @@ pub async fn save_offsets_now(broker: &Broker) -> bool {
 }
 
 pub async fn save_delays(broker: Arc<Broker>, stop: CancellationToken) {
-    let period = || Duration::from_millis(broker.live().flush_delay_offset_interval.max(1));
+    let period = || Duration::from_millis(broker.replica.live().flush_delay_offset_interval.max(1));
     while !stopped(&stop, period()).await {
         save_delays_now(&broker).await;
     }
@@ -198,8 +197,8 @@ pub async fn save_delays_now(broker: &Broker) {
 pub async fn finish_deletions(broker: Arc<Broker>, stop: CancellationToken) {
     let mut expiry = LiteExpiry::default();
     while !stopped(&stop, SECOND).await {
-        if broker.is_master()
-            && let Some(Err(error)) = stop.run_until_cancelled(settings::finish_deletions(&broker)).await
+        if broker.replica.is_master()
+            && let Some(Err(error)) = stop.run_until_cancelled(messaging::finish_deletions(&broker)).await
         {
             DELETIONS.log(|_| tracing::warn!(%error, "the messages of a deleted topic are still there; trying again"));
         }
@@ -212,7 +211,7 @@ pub async fn finish_deletions(broker: Arc<Broker>, stop: CancellationToken) {
 /// Brings back the topics whose deletion an operator has undone. Each replica does that itself.
 pub async fn finish_undeletions(broker: Arc<Broker>, stop: CancellationToken) {
     while !stopped(&stop, SECOND).await {
-        if let Some(Err(error)) = stop.run_until_cancelled(settings::finish_undeletions(&broker)).await {
+        if let Some(Err(error)) = stop.run_until_cancelled(messaging::finish_undeletions(&broker)).await {
             DELETIONS.log(|_| tracing::warn!(%error, "a deleted topic is not back yet; trying again"));
         }
     }
@@ -249,7 +248,7 @@ fn may_be_copy(topic: &str) -> bool {
 mod tests {
     use super::*;
     use crate::tests::message;
-    use messaging::config::Config;
+    use config::Config;
     use proto::{BrokerId, Epoch};
     use std::sync::atomic::{AtomicBool, Ordering};
     use store::{BackgroundTask, DiskAccess, DiskObserver};
@@ -279,7 +278,7 @@ mod tests {
             let (store, _) = Store::open_without_threads(config.store(), disk.clone()).expect("opened");
             store.seal_tail().expect("a new log");
             store.open_writes(Epoch(1));
-            store.append(&[message(topic, "")]).expect("appended");
+            crate::tests::append(&store, &[message(topic, "")]);
             disk.0.store(true, Ordering::SeqCst);
             store.run_task(BackgroundTask::Flush);
             assert!(store.has_failed() && !flushed(&store).await);

@@ -15,14 +15,15 @@ use anyhow::{Context, ensure};
 use archive::{Bucket, History, Location, Marker, Records, S3Bucket, Secrets, Uploader};
 use catalog::attributes::HOUR_MS;
 use catalog::sync::SyncVersion;
+use config::Config;
 use ha::replica::epochs::EpochHistory;
-use messaging::config::Config;
-use messaging::{Broker, Mastership};
+use messaging::{Archiving, Broker};
 use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::Offset;
 use proto::body::{ArchiveStatus, ArchiveVerification};
 use proto::ha::EpochEntry;
+use queues::Mastership;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,12 +74,12 @@ pub(crate) fn with_secrets(history: History, config: &Config) -> History {
 
 /// `None` unless this replica is the master of a set with an archive.
 pub fn status(broker: &Broker) -> Option<ArchiveStatus> {
-    let mastership = broker.own_mastership().filter(|_| broker.config.has_archive())?;
-    let known = mastership.archive.borrow().clone();
+    let archiving = broker.archiving.get().filter(|_| broker.config.has_archive())?;
+    let known = archiving.status.borrow().clone();
     Some(ArchiveStatus {
         location: location(&broker.config).to_string(),
         behind_bytes: (broker.store.confirm_offset() - known.archived_to.max(broker.store.min_offset())).max(0),
-        behind_ms: (wall_ms() - known.newest_ms.or(broker.promoted_ms())?).max(0),
+        behind_ms: (wall_ms() - known.newest_ms.or(broker.replica.promoted_ms())?).max(0),
         ..known
     })
 }
@@ -89,8 +90,8 @@ pub fn needed_from(broker: &Broker) -> Offset {
 }
 
 /// Does nothing while a verification is under way.
-pub fn begin_verification(mastership: &Mastership) {
-    mastership.archive.send_modify(|status| {
+pub fn begin_verification(archiving: &Archiving) {
+    archiving.status.send_modify(|status| {
         status.verification.take_if(|last| last.is_complete);
         status.verification.get_or_insert_default();
     });
@@ -102,9 +103,9 @@ pub async fn run(server: Arc<Server>, open: OpenBucket, stop: CancellationToken)
     let serve = async {
         loop {
             role.mark_unchanged();
-            match broker.own_mastership() {
-                Some(mastership) => {
-                    let master = Master { broker: broker.clone(), mastership };
+            match broker.archiving.get() {
+                Some(archiving) => {
+                    let master = Master { broker: broker.clone(), mastership: archiving.mastership.clone(), archiving };
                     master.mastership.while_it_lasts(master.serve(&open, &server)).await;
                     shelves.write_to(None);
                 }
@@ -120,6 +121,7 @@ pub async fn run(server: Arc<Server>, open: OpenBucket, stop: CancellationToken)
 struct Master {
     broker: Arc<Broker>,
     mastership: Arc<Mastership>,
+    archiving: Arc<Archiving>,
 }
 
 /// What the last successful round has uploaded.
@@ -170,7 +172,7 @@ impl Master {
             self.begin_history().await?;
         }
         let id = self.history_id().context("the tables name no history")?;
-        self.mastership.archive.send_modify(|status| status.history.clone_from(&id));
+        self.archiving.status.send_modify(|status| status.history.clone_from(&id));
         let history = with_secrets(History::new(bucket, &config.broker_cluster_name, &config.broker_name, &id), config);
         let epochs = replication.epochs().into_iter().map(|span| EpochEntry { epoch: span.epoch, start: span.start });
         let epochs = EpochHistory::from_entries(epochs)?;
@@ -197,7 +199,7 @@ impl Master {
         self.broker.catalog.versions().wait_for(is_owned).await.map(drop)?;
         // A successor without the id would begin a second history.
         self.broker.replication.required_replicas().wait_for(Option::is_some).await.map(drop)?;
-        Ok(self.mastership.tables.replicated(self.mastership.publish()).await?)
+        Ok(self.mastership.tables.replicated(self.broker.publish(&self.mastership)).await?)
     }
 
     /// Call this after reading from the store or the catalog. A replaced master may have read its successor's state.
@@ -261,10 +263,10 @@ impl Master {
             let snapshot = move || tables::snapshot(&broker, !has_settings, secrets.as_ref());
             let snapshot = node::task::computing(snapshot).await?;
             self.check_lasts()?;
-            let archive = &self.mastership.archive;
+            let archive = &self.archiving.status;
             uploader.upload(snapshot, |end| archive.send_modify(|status| status.archived_to = end)).await?;
         }
-        self.mastership.archive.send_modify(|status| {
+        self.archiving.status.send_modify(|status| {
             if status.error.take().is_some() || status.newest_ms.is_none() {
                 tracing::info!(history = status.history, "the archive is up to date");
             }
@@ -282,7 +284,7 @@ impl Master {
             tracing::warn!(%error, "old keys of the archive are not deleted, so a former secret may still open it");
         }
         let is_encrypted = uploader.encrypts();
-        self.mastership.archive.send_modify(|status| status.is_encrypted = is_encrypted);
+        self.archiving.status.send_modify(|status| status.is_encrypted = is_encrypted);
         Ok(secrets.filter(|_| !is_encrypted))
     }
 
@@ -292,12 +294,12 @@ impl Master {
         let archive = location(&self.broker.config);
         WARNINGS
             .log(|suppressed| tracing::warn!(%archive, why, suppressed, "the archive is not written; trying again"));
-        self.mastership.archive.send_modify(|status| status.error = Some(why));
+        self.archiving.status.send_modify(|status| status.error = Some(why));
     }
 
     /// Expires and verifies the history, never both at once.
     async fn look_after(&self, server: &Server, with_point: &SetOnce<History>) {
-        let archive = &self.mastership.archive;
+        let archive = &self.archiving.status;
         let mut status = archive.subscribe();
         let mut expires_at = Instant::now();
         loop {
@@ -323,14 +325,14 @@ impl Master {
         let kept_ms = (config.tiered_store_file_reserved_time as i64).saturating_mul(HOUR_MS);
         let cutoff_ms = if config.tiered_store_delete_file_enable { wall_ms().saturating_sub(kept_ms) } else { 0 };
         match history.expire(cutoff_ms).await {
-            Ok(oldest_ms) => self.mastership.archive.send_modify(|status| status.oldest_ms = oldest_ms),
+            Ok(oldest_ms) => self.archiving.status.send_modify(|status| status.oldest_ms = oldest_ms),
             Err(error) => tracing::warn!(%error, "expired objects of the archive are not deleted"),
         }
     }
 
     async fn verify(&self, server: &Server, history: Option<&History>) {
         let report = |verification: &ArchiveVerification| {
-            self.mastership.archive.send_modify(|status| status.verification = Some(verification.clone()));
+            self.archiving.status.send_modify(|status| status.verification = Some(verification.clone()));
         };
         match history {
             Some(history) => {

@@ -12,9 +12,9 @@ use crate::{backup, packs, services};
 use anyhow::Context;
 use archive::Bucket;
 use catalog::Catalog;
+use config::Config;
 use futures_util::FutureExt;
 use ha::{DetachedReplica, HaConfig, Replication, RoleRequests};
-use messaging::config::Config;
 use node::access::Access;
 use node::grpc::{Channel, Peer, Service};
 use node::remoting::{Client, ClientOptions, Connection, Connector, Handler, PipelineReply, Reply};
@@ -55,7 +55,7 @@ impl Embedded {
         let client = Client::new(ClientOptions { connector: Some(connector), ..ClientOptions::default() });
         let ha_config = HaConfig { loss: loss(&recovery, &catalog), ..config.ha(config.listen_port)? };
         let (replication, requests) = Replication::detached(ha_config, store.clone(), &client, replica);
-        let parts = messaging::Parts { config, address, store_host, store, replication, catalog };
+        let parts = queues::Parts { config, address, store_host, store, replication, catalog };
         let server = Server::new(parts, AccessControl::default(), client.clone());
         let rpc = Arc::new(Rpc { server, access: Access::new(None, Vec::new()) });
         let never = CancellationToken::new();
@@ -119,7 +119,7 @@ impl Embedded {
 
     /// Whether every message that the log had when this replica became master is confirmed and in its queue.
     pub fn has_caught_up(&self) -> bool {
-        self.rpc.server.broker.has_caught_up()
+        self.rpc.server.broker.replica.has_caught_up()
     }
 
     /// The names of all topics.
@@ -129,7 +129,7 @@ impl Embedded {
 
     /// What groups were moved past, although nobody has asked for it.
     pub fn skips(&self) -> Vec<proto::body::Skipped> {
-        self.rpc.server.broker.recent_skips()
+        self.rpc.server.broker.groups.recent_skips()
     }
 
     pub fn catalog(&self) -> &Catalog {

@@ -25,20 +25,22 @@ use crate::connection_state::ConnectionState;
 use crate::remoting::quirks::{refused_query, waiting_pop};
 use crate::server::Server;
 use crate::wire::{self, Handled, answered, headers, later, refuse, with_send_fields};
+use config::error::OperationError;
 use forwarding::ForwardRefusal;
 use forwarding::remoting::Relayed;
 use forwarding::treatment::{RequestKind, Treatment};
 use ha::{Gate, Role};
 use line::{Place, Stage};
-use messaging::produce::Stored;
-use messaging::{Broker, Eventual, OperationError, Outcome};
+use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
 use node::unique_key;
+use produce::Stored;
 use proto::code::response;
 use proto::forward::{BY_OUTSIDER, ForwardHeader, ForwardOutcome, Repeat};
 use proto::remoting::{Frame, MAX_FIELDS, MAX_FRAME, MAX_LONG_HEADER};
 use proto::{Epoch, Millis, batch, properties};
+use queues::{Eventual, Outcome};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,12 +162,12 @@ pub fn is_executed_now(
     hop: Option<Epoch>,
     Forwarding { fallback, is_about_progress, .. }: Forwarding,
 ) -> Result<bool, Frame> {
-    let is_answered_here = fallback == Fallback::AnySlave && broker.is_slave_without_master();
-    if is_answered_here || (fallback == Fallback::ActingSlave && broker.is_acting_master()) {
+    let is_answered_here = fallback == Fallback::AnySlave && broker.replica.is_slave_without_master();
+    if is_answered_here || (fallback == Fallback::ActingSlave && broker.replica.is_acting_master()) {
         // Without its offset a group would begin at the end of its queues.
-        broker.check_tables().map_err(wire::refusal)?;
+        broker.replica.check_tables().map_err(wire::refusal)?;
         // The offsets of consumers belong to the master's log.
-        broker.check_log().map_err(wire::refusal)?;
+        broker.replica.check_log().map_err(wire::refusal)?;
         return Ok(true);
     }
     let (is_repeatable, (location, epoch)) = (RequestKind::of(code) == RequestKind::Repeatable, location(broker));
@@ -185,7 +187,7 @@ fn location(broker: &Broker) -> (Location, Epoch) {
     };
     let location = match broker.replication.gate() {
         _ if !is_master => Location::Elsewhere,
-        _ if broker.is_stopping() => Location::Stopping,
+        _ if broker.replica.is_stopping() => Location::Stopping,
         Gate::Open => Location::Here,
         Gate::Held => Location::Draining,
         Gate::Closed => Location::Closed,
@@ -213,7 +215,7 @@ pub fn hold(server: &Arc<Server>, mut request: ClientRequest) -> Reply {
         },
     };
     request.place.move_to(Stage::Waiting);
-    request.frame = waiting_pop::with_short_wait(&broker.long_polling, request.frame);
+    request.frame = waiting_pop::with_short_wait(broker.groups.long_polling(), request.frame);
     let (code, question) = (request.frame.code, refused_query::Question::of(&request.frame));
     let (server, counted) = (server.clone(), server.forward.counted.clone());
     let reply = Reply::Later(Box::pin(async move {
@@ -279,7 +281,7 @@ async fn relay(server: &Server, request: &mut ClientRequest) -> Result<Option<Fr
     if treatment.kind == RequestKind::Send && request.earlier_twins.is_none() {
         // A new key would hide the first copy of a repeat.
         if !is_repeated_send(&request.frame) {
-            add_key(&mut request.frame, || unique_key::next(server.broker.store_host.ip()));
+            add_key(&mut request.frame, || unique_key::next(server.broker.replica.store_host.ip()));
         }
         let twins = ConnectionState::of(request.connection()).twins.lock().count(&request.frame);
         request.earlier_twins = Some(twins);

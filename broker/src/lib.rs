@@ -47,12 +47,10 @@ mod wire;
 
 pub use backup::restore;
 pub use catalog::sync::SyncBody;
+pub use config::{BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType, TieredStorageLevel};
 pub use disk::retention::FreeSpace;
 pub use embedded::{Embedded, Parts as EmbeddedParts};
 pub use ha::{Role, RoleState};
-pub use messaging::config::{
-    BrokerRole, Config, ConfigProblem, DLedgerGroup, DLedgerPeer, FlushDiskType, TieredStorageLevel,
-};
 
 use crate::access_control::AccessControl;
 use crate::disk::provenance::{self, Provenance, loss};
@@ -64,17 +62,17 @@ use crate::remoting::reply::pass_on;
 use crate::server::Server;
 use anyhow::Context;
 use catalog::{Catalog, Clamped, Progress, missing_tables};
+use config::{Addressed, disk_space};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ha::{HaConfig, Replication};
-use messaging::config::{self, Addressed};
-use messaging::{Parts, disk_space};
 use node::access::Access;
 use node::listener::{ExtraRoutes, Gate, Limits, Listener};
 use node::remoting::Client;
 use node::tls::Tls;
 use proto::remoting::Frame;
 use proto::topic::SCHEDULE_TOPIC;
+use queues::Parts;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -243,8 +241,8 @@ impl FrontEnds {
     fn new(server: Arc<Server>, tls: &Tls) -> anyhow::Result<FrontEnds> {
         let broker = &server.broker;
         let settings = &broker.config.access;
-        let by_network = broker.config.address_by_network(broker.store_host.port())?;
-        let names = settings.published().chain([broker.address.clone()]);
+        let by_network = broker.config.address_by_network(broker.replica.store_host.port())?;
+        let names = settings.published().chain([broker.replica.address.clone()]);
         let names = names.chain(by_network.addresses().map(str::to_owned)).collect();
         let access = Access::new(broker.config.wanted_secret()?, names).with_tls(tls);
         let checks_users = server.access_control.is_on();
@@ -441,15 +439,15 @@ async fn run(
     leaving.cancel();
     // From now on clients are told to connect again. They reach the next process on this address, or another replica.
     graceful_stop.cancel();
-    broker.long_polling.close();
+    broker.groups.long_polling().close();
     broker.wake_consumers();
     let gone = async { while listening.join_next().await.is_some() {} };
     if tokio::time::timeout(GRACEFUL_CLOSE, gone).await.is_err() {
         tracing::info!("some peers have not gone away");
     }
-    broker.begin_stopping();
+    broker.replica.begin_stopping();
     registration.await.context("the registration task")?;
-    broker.mastership().inspect(|mastership| _ = mastership.publish());
+    broker.replica.mastership().inspect(|mastership| _ = broker.publish(mastership));
     broker.replication.shutdown().await;
     inner.cancel();
     for tasks in [&mut listening, &mut tasks] {

@@ -76,7 +76,7 @@ pub(crate) async fn run(server: Arc<Server>, client: Client, stop: CancellationT
             FAILURES.log(|suppressed| tracing::warn!(why, suppressed, "packs are not up to date; trying again"));
         }
         *server.shelves.failure.lock() = why;
-        let pause = Duration::from_millis(server.broker.live().clean_resource_interval).min(LONGEST_PAUSE);
+        let pause = Duration::from_millis(server.broker.replica.live().clean_resource_interval).min(LONGEST_PAUSE);
         if !round.unwrap_or(false) && stopped(&stop, pause).await {
             return;
         }
@@ -87,14 +87,16 @@ impl Keeper {
     /// Returns whether more work is waiting.
     async fn round(&mut self) -> anyhow::Result<bool> {
         let broker = self.server.broker.clone();
-        if broker.check_tables().is_err() {
+        if broker.replica.check_tables().is_err() {
             return Ok(false);
         }
         // A pack that no replica has must not keep the master from writing others.
         let copied = self.complete_store().await;
         self.secure().await?;
         self.clear_store().await?;
-        let Some(mastership) = broker.own_mastership().filter(|_| broker.has_caught_up()) else { return copied };
+        let Some(mastership) = broker.replica.own_mastership().filter(|_| broker.replica.has_caught_up()) else {
+            return copied;
+        };
         let led = mastership.while_it_lasts(self.lead(&mastership)).await.unwrap_or(Ok(false));
         self.secure().await?;
         Ok(led? | copied?)
@@ -103,7 +105,7 @@ impl Keeper {
     /// Lets retention rely on the packs that are listed now.
     async fn secure(&mut self) -> anyhow::Result<()> {
         let Server { broker, shelves, .. } = &*self.server;
-        let (table, promoted) = (broker.queues.pack_table(), broker.promoted_ms());
+        let (table, promoted) = (broker.queues.pack_table(), broker.replica.promoted_ms());
         if self.secured.0 != table || (self.secured.1 != promoted && !table.is_empty()) {
             self.secured = (listing::secure(broker).await?, promoted);
         }
@@ -129,5 +131,5 @@ pub(crate) fn storage(server: &Server, mut topics: Vec<TopicStorage>) -> Storage
 
 /// [`storage`] as of the last look at the disks.
 pub(crate) fn watched_storage(server: &Server) -> Storage {
-    storage(server, server.broker.packs.usage.load().values().cloned().collect())
+    storage(server, server.broker.replica.disk_use.topics.load().values().cloned().collect())
 }

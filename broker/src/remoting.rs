@@ -102,8 +102,8 @@ impl Handler for Rpc {
         use request::{LITE_PULL_MESSAGE, POP_LITE_MESSAGE, POP_MESSAGE, PULL_MESSAGE};
         // The answer to a forwarded pop is built whether the client reads or not, so it has to count at once.
         matches!(code, PULL_MESSAGE | LITE_PULL_MESSAGE | request::NOTIFICATION)
-            || (matches!(code, POP_MESSAGE | POP_LITE_MESSAGE) && self.server.broker.is_master())
-            || (code == POP_MESSAGE && self.server.broker.is_acting_master())
+            || (matches!(code, POP_MESSAGE | POP_LITE_MESSAGE) && self.server.broker.replica.is_master())
+            || (code == POP_MESSAGE && self.server.broker.replica.is_acting_master())
     }
 
     fn keeps_answer(&self, code: i32) -> bool {

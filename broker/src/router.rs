@@ -9,8 +9,8 @@ use crate::remoting::work::blocking;
 use crate::server::Server;
 use crate::wire::{BROKER_SET, Handled, refuse, send};
 use futures_util::FutureExt;
-use messaging::produce::PerSend;
 use node::remoting::{Connection, PipelineReply, Reply};
+use produce::PerSend;
 use proto::code::{request, response};
 use proto::remoting::Frame;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub fn serve(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -
     let row = requests::of(frame.code);
     // If the set is another one, the sender's route is old, and this process has the address of that set's replica.
     if let Some(named) = frame.ext.get(BROKER_SET).filter(|_| row.has_offsets) {
-        server.broker.check_set(named).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
+        server.broker.replica.check_set(named).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     }
     ConnectionState::of(connection).doubt.check(frame.code)?;
     let Some(forwarding) = needed_forwarding(server, connection, &frame)? else {

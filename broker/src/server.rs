@@ -14,22 +14,24 @@ use crate::peers::other_brokers::OtherBrokers;
 use crate::peers::topology::Topology;
 use crate::wire::BROKER_SET;
 use catalog::Settings;
-use messaging::clients::{self, ConnectionId, Consumers, Rebalances};
-use messaging::consume::LiteClient;
-use messaging::counters::Metrics;
-use messaging::{Broker, ClientLinks, Parts, Question};
+use config::counters::Metrics;
+use groups::clients::{self, ConnectionId, Consumers, Rebalances};
+use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::remoting::{Client, Connection};
 use parking_lot::Mutex;
+use pop::LiteClient;
 use proto::BrokerId;
 use proto::code::request;
 use proto::header::{CheckTransactionStateRequest, NotifyConsumerIdsChangedRequest, NotifyUnsubscribeLiteRequest};
 use proto::remoting::Frame;
 use proto::topic::TRANS_HALF_TOPIC;
+use queues::Parts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::{Semaphore, watch};
+use transactions::Question;
 
 /// Slaves that copy the settings at a time. Without a secret anybody can claim to be one, and each gets replies.
 pub const MOST_SLAVES: usize = 32;
@@ -72,7 +74,7 @@ pub struct Server {
 pub struct Presence {
     /// Whether a nameserver has registered this process. Until then no client finds it.
     pub announced: AtomicBool,
-    /// Whether another broker answers at [`Broker::address`].
+    /// Whether another broker answers at this replica's address.
     pub is_address_taken: AtomicBool,
     /// The nameservers that have answered the last registration.
     pub reached_nameservers: Mutex<BTreeSet<String>>,
@@ -92,7 +94,7 @@ impl Links {
     }
 }
 
-impl ClientLinks for Links {
+impl transactions::Producers for Links {
     fn may_write(&self, settings: &Settings, connection: ConnectionId, user: &str, topic: &str) -> bool {
         let Some(connection) = self.open.lock().get(&connection).cloned() else { return false };
         // A replica that announces a gRPC client checks that one's user itself.
@@ -103,7 +105,7 @@ impl ClientLinks for Links {
         let header = CheckTransactionStateRequest {
             topic: Some(TRANS_HALF_TOPIC.to_owned()),
             tran_state_table_offset: question.half_offset,
-            commit_log_offset: question.position,
+            commit_log_offset: question.position.get(),
             msg_id: question.unique_key.clone(),
             transaction_id: question.unique_key,
             offset_msg_id: Some(question.offset_id),
@@ -113,7 +115,9 @@ impl ClientLinks for Links {
         connection
             .is_some_and(|producer| producer.push(frame.with_ext(BROKER_SET, broker_set).with_body(question.body)))
     }
+}
 
+impl pop::LiteConsumers for Links {
     fn unsubscribe(&self, consumer: ConnectionId, client: &LiteClient, lite_topic: &str) {
         let notice = NotifyUnsubscribeLiteRequest {
             lite_topic: lite_topic.to_owned(),
@@ -174,25 +178,25 @@ impl Server {
     pub fn send_answered(&self, took: std::time::Duration) {
         self.metrics.send_answered(took);
         self.trends.send_latencies.record(took);
-        self.broker.statistics.put_took(took);
+        self.broker.replica.statistics.put_took(took);
     }
 
     /// The connection of one member of a group.
     pub fn consumer(&self, group: &str, client_id: &str) -> Option<Arc<Connection>> {
-        let id = self.broker.clients.lock().consumers(group)?.connection_of(client_id)?;
+        let id = self.broker.groups.clients().consumers(group)?.connection_of(client_id)?;
         self.links.open.lock().get(&id).cloned()
     }
 
     /// The members of a group with their connections.
     pub fn consumers(&self, group: &str) -> Vec<(clients::Client, Arc<Connection>)> {
-        let members = self.broker.clients.lock().consumers(group).map(Consumers::members).unwrap_or_default();
+        let members = self.broker.groups.clients().consumers(group).map(Consumers::members).unwrap_or_default();
         let connections = self.links.open.lock();
         members.into_iter().filter_map(|(id, client)| Some((client, connections.get(&id)?.clone()))).collect()
     }
 
     /// The connections of a client. There are several if it has connected again, or if another client has the same id.
     pub fn client_connections(&self, client_id: &str) -> Vec<Arc<Connection>> {
-        let ids = self.broker.clients.lock().connections_of(client_id);
+        let ids = self.broker.groups.clients().connections_of(client_id);
         let connections = self.links.open.lock();
         ids.iter().filter_map(|it| connections.get(it).cloned()).collect()
     }
@@ -221,24 +225,24 @@ impl Server {
     pub fn connection_closed(&self, id: ConnectionId) {
         let slaves: Vec<_> = self.slaves.lock().extract_if(.., |_, it| it.id == id).collect();
         for (slave, _) in slaves {
-            self.broker.mastership().inspect(|mastership| mastership.tables.on_disconnected(slave));
+            self.broker.replica.mastership().inspect(|mastership| mastership.tables.on_disconnected(slave));
         }
         if self.links.open.lock().remove(&id).is_some() {
-            let changed = self.broker.clients.lock().connection_closed(id);
+            let changed = self.broker.groups.clients().connection_closed(id);
             self.tell_to_rebalance(changed);
         }
     }
 
     pub fn expire_clients(&self) {
-        let before = monotonic_ms().saturating_sub(self.broker.live().channel_expired_timeout);
-        let changed = self.broker.clients.lock().expire(before);
+        let before = monotonic_ms().saturating_sub(self.broker.replica.live().channel_expired_timeout);
+        let changed = self.broker.groups.clients().expire(before);
         self.tell_to_rebalance(changed);
     }
 
     /// Notifies the consumers of these groups, at once or with the next changes of their group.
     pub fn tell_to_rebalance(&self, changed: impl IntoIterator<Item = String>) {
         for group in changed {
-            let members = self.broker.clients.lock().count_members(&group);
+            let members = self.broker.groups.clients().count_members(&group);
             if self.rebalances.lock().changed(monotonic_ms(), &group, members) {
                 self.notify_consumers(&group);
             }
@@ -248,7 +252,7 @@ impl Server {
     /// Notifies the consumers of groups whose changes had to wait.
     pub fn tell_what_waits(&self) {
         let due = {
-            let clients = self.broker.clients.lock();
+            let clients = self.broker.groups.clients();
             self.rebalances.lock().due(monotonic_ms(), |group| clients.count_members(group))
         };
         due.iter().for_each(|group| self.notify_consumers(group));
@@ -260,7 +264,7 @@ impl Server {
         if self.broker.catalog.settings().groups.get(group).is_some_and(|it| !it.notify_consumer_ids_changed_enable) {
             return;
         }
-        let members = self.broker.clients.lock().members(group);
+        let members = self.broker.groups.clients().members(group);
         let connections = self.links.open.lock();
         let header = NotifyConsumerIdsChangedRequest { consumer_group: group.to_owned() };
         let notification = Frame::request(request::NOTIFY_CONSUMER_IDS_CHANGED).with_header(&header).one_way();

@@ -18,3 +18,9 @@ pub(crate) fn message(topic: &str, properties: &str) -> Message {
         properties: properties.into(),
     }
 }
+
+/// Appends to a store that no broker leads, and returns the log's end.
+#[expect(clippy::disallowed_methods, reason = "there is no mastership")]
+pub(crate) fn append(store: &store::Store, messages: &[Message]) -> proto::Offset {
+    store.append(messages).expect("appended").end
+}

@@ -5,8 +5,9 @@ pub(crate) mod headers;
 pub(crate) mod produce;
 pub(crate) mod send;
 
+use config::error::OperationError;
 use futures_util::TryFutureExt;
-use messaging::{Broker, OperationError};
+use messaging::Broker;
 use node::remoting::Reply;
 use proto::code::response;
 use proto::header::{MSG_REGION, Member, PackedHeader, PullMessageResponse, TRACE_ON};
@@ -57,7 +58,7 @@ fn unreadable(error: impl std::fmt::Display) -> OperationError {
 /// Adds the two fields that clients read of every answer to a send. Clients fail without them.
 pub(crate) fn with_send_fields(broker: &Broker, mut answer: Frame) -> Frame {
     broker.config.region_id.put(&mut answer.ext, MSG_REGION);
-    broker.live().trace_on.put(&mut answer.ext, TRACE_ON);
+    broker.replica.live().trace_on.put(&mut answer.ext, TRACE_ON);
     answer
 }
 

@@ -40,7 +40,7 @@ fn a_java_consumer_is_told_which_key_allows_its_expression() {
 #[test]
 fn rocketmqs_own_filters_agree_with_the_table_that_ours_are_tested_with() {
     let Some(java) = Java::find() else { return };
-    let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("../broker/messaging/src/filter/rocketmq.txt");
+    let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("../broker/groups/src/filter/rocketmq.txt");
     let mut program = java.start("SqlTable.java", &[&table.display().to_string()]);
     program.wait_for_end(JAVA_TIMEOUT);
     assert!(program.output().contains("AGREES"), "{}", program.output());

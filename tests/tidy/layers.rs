@@ -1,10 +1,14 @@
-//! Checks that each crate depends only on crates to its left:
-//! `proto ← node ← controller | namesrv | store ← ha ← catalog ← config ← queues ← messaging ← broker | client
-//! ← admin ← bin`, and `node ← auth ← catalog`.
+//! Checks that each crate depends only on those that ARCHITECTURE.md draws to its left.
 
 use crate::{assert_none, files, name, read, root};
 use std::collections::BTreeMap;
 use std::path::Path;
+
+/// A feature reaches the log only through `queues`, and cannot name the broker.
+const FEATURES: [&str; 7] = ["timers", "groups", "topics", "retries", "pop", "transactions", "produce"];
+/// What each feature may use beside its row, and each crate that puts the features together.
+const BELOW_FEATURES: [&str; 5] = ["proto", "node", "catalog", "config", "queues"];
+const ABOVE_FEATURES: [&str; 2] = ["messaging", "broker"];
 
 /// The crates of this workspace that each crate may use, in its tests as well.
 const MAY_USE: &[(&str, &[&str])] = &[
@@ -20,11 +24,18 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("catalog", &["proto", "auth", "node", "store", "ha"]),
     ("archive", &["proto", "node", "ha"]),
     ("config", &["proto", "auth", "node", "store", "ha", "catalog"]),
-    ("queues", &["proto", "node", "store", "catalog", "config"]),
-    ("messaging", &["proto", "auth", "node", "store", "ha", "catalog", "config", "queues"]),
+    ("queues", &["proto", "node", "store", "ha", "catalog", "config"]),
+    ("timers", &[]),
+    ("groups", &[]),
+    ("topics", &["groups"]),
+    ("retries", &["timers", "groups", "topics"]),
+    ("pop", &["timers", "groups", "topics", "retries"]),
+    ("transactions", &["timers", "groups", "topics"]),
+    ("produce", &["timers", "groups", "topics", "retries", "transactions"]),
+    ("messaging", &["store", "ha"]),
     ("forwarding", &["proto", "node"]),
     ("proxy", &["proto", "node", "forwarding"]),
-    ("broker", &["proto", "auth", "node", "store", "ha", "catalog", "archive", "queues", "messaging", "forwarding"]),
+    ("broker", &["auth", "store", "ha", "archive", "messaging", "forwarding"]),
     ("client", &["proto", "node"]),
     ("admin", &["proto", "node", "auth", "client"]),
     (
@@ -79,6 +90,12 @@ fn crates_depend_only_on_the_layers_below_them() {
         match MAY_USE.iter().find(|it| it.0 == package) {
             None => findings.push(format!("crate `{package}` has no place in the layers: give it one in {}", file!())),
             Some((_, allowed)) => {
+                let mut allowed = allowed.to_vec();
+                if ABOVE_FEATURES.contains(&&**package) {
+                    allowed.extend(FEATURES.iter().chain(&BELOW_FEATURES));
+                } else if FEATURES.contains(&&**package) {
+                    allowed.extend(BELOW_FEATURES);
+                }
                 let wrong = used.iter().filter(|it| !allowed.contains(&it.as_str()));
                 findings.extend(wrong.map(|it| format!("`{package}` must not depend on `{it}`")));
             }
@@ -90,13 +107,13 @@ fn crates_depend_only_on_the_layers_below_them() {
 
 /// A second front end could use an operation that knows frames only by faking them.
 #[test]
-fn messaging_knows_no_protocol() {
+fn the_features_know_no_protocol() {
     const FORBIDDEN: [&str; 5] = ["Frame", "Command", "remoting", "proto::code", "proto::header"];
     let mut findings = Vec::new();
-    let sources = ["config", "queues", "messaging"].map(|it| files(&root().join(format!("broker/{it}/src")), ".rs"));
-    let sources = sources.concat();
-    // The steps of scripts are commands, too.
-    for path in sources.iter().filter(|it| !it.ends_with("tests.rs")) {
+    let crates = ["config", "queues", "messaging"].iter().chain(&FEATURES);
+    let sources = Vec::from_iter(crates.flat_map(|it| files(&root().join(format!("broker/{it}/src")), ".rs")));
+    // The steps of scripts are commands, too. A standalone replica opens the client that a process would give it.
+    for path in sources.iter().filter(|it| !it.ends_with("tests.rs") && !it.ends_with("standalone.rs")) {
         for (number, line) in read(path).lines().enumerate().filter(|it| !it.1.trim_start().starts_with("//")) {
             // `Origin::CommandLine` says where a setting comes from.
             let line = line.replace("CommandLine", "");
@@ -139,15 +156,15 @@ fn pure_files_touch_no_outside_world() {
         "broker/store/src/log/scan",
         "broker/store/src/log/filler",
         "broker/store/src/queues/delay_levels",
-        "broker/messaging/src/waiting/clock_set_back",
-        "broker/messaging/src/waiting/delay/level",
-        "broker/messaging/src/waiting/delay/message",
-        "broker/messaging/src/consume/assignment",
-        "broker/messaging/src/waiting/timers/schedule",
-        "broker/messaging/src/waiting/timers/message",
-        "broker/messaging/src/consume/pull_decision",
-        "broker/messaging/src/filter",
-        "broker/messaging/src/consume/lite_topics",
+        "broker/timers/src/clock_set_back",
+        "broker/timers/src/delay/level",
+        "broker/timers/src/delay/message",
+        "broker/groups/src/assignment",
+        "broker/timers/src/wheel/schedule",
+        "broker/timers/src/wheel/message",
+        "broker/groups/src/pull/decision",
+        "broker/groups/src/filter",
+        "broker/pop/src/lite_topics",
         "broker/catalog/src/follower",
         "broker/catalog/src/leader",
         "broker/catalog/src/ledger",
@@ -156,11 +173,11 @@ fn pure_files_touch_no_outside_world() {
         "broker/forwarding/src/treatment",
         "broker/src/forward/step",
         "broker/catalog/src/settings/attributes",
-        "broker/messaging/src/waiting/pop/checkpoints",
-        "broker/messaging/src/waiting/pop/message",
-        "broker/messaging/src/waiting/pop/queue",
-        "broker/messaging/src/waiting/pop/table",
-        "broker/messaging/src/waiting/transactions/open",
+        "broker/pop/src/revive/checkpoints",
+        "broker/pop/src/message",
+        "broker/pop/src/queue",
+        "broker/pop/src/table",
+        "broker/transactions/src/open",
         "proto/src",
         "bench/elections/src/models",
     ];

@@ -1,6 +1,9 @@
 //! Total and free space of the file system that a folder is on.
 
 use crate::Config;
+use arc_swap::ArcSwap;
+use proto::body::{LaggingGroup, TopicStorage};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// In bytes. Blocks that the file system keeps from this process count for neither number, as in `df` and RocketMQ.
@@ -8,6 +11,15 @@ use std::path::{Path, PathBuf};
 pub struct Space {
     pub total: u64,
     pub free: u64,
+}
+
+/// What fills the disks, as of their last check. Refusals name it.
+#[derive(Default)]
+pub struct DiskUse {
+    /// The group that keeps most comes first.
+    pub lagging_groups: ArcSwap<Vec<LaggingGroup>>,
+    /// The topics that have packs, a `reserve.time` or a limit of storage.
+    pub topics: ArcSwap<BTreeMap<String, TopicStorage>>,
 }
 
 /// The lowest and the highest value of each threshold that RocketMQ obeys, in percent.

@@ -1,20 +1,11 @@
 //! Limits what small requests can make the broker do.
 
-pub mod coming_queues;
 pub mod copy_budget;
-pub mod creations;
-pub mod owed;
-pub mod rates;
 
 use crate::error::OperationError;
-use coming_queues::ComingQueues;
 use copy_budget::CopyBudget;
-use creations::Creations;
 use node::fair_semaphore::FairSemaphore;
-use owed::OwedBytes;
 use parking_lot::Mutex;
-use rates::Rates;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::AtomicU64;
 
@@ -48,17 +39,10 @@ impl LongWork {
 }
 
 pub struct Quotas {
-    /// Consumer groups and topics that clients have just created.
-    pub creations: Mutex<Creations>,
     /// Limits the copies of stored messages that small requests cause.
     pub copies: Mutex<CopyBudget>,
     /// When a producer's send was last appended, on the monotonic clock. Copies leave room for producers.
     pub sent_at: AtomicU64,
-    pub light_queues: Mutex<ComingQueues>,
-    pub topic_rates: Mutex<Rates>,
-    pub user_rates: Mutex<Rates>,
-    /// By topic.
-    pub owed: Mutex<BTreeMap<String, OwedBytes>>,
     /// Limits how many long answers of each kind are computed at a time.
     pub long_work: [FairSemaphore; 8],
 }
@@ -66,8 +50,7 @@ pub struct Quotas {
 impl Default for Quotas {
     fn default() -> Quotas {
         let long_work = std::array::from_fn(|_| FairSemaphore::new(LONG_WORK));
-        let (creations, copies, sent_at, light_queues, topic_rates, user_rates, owed) = Default::default();
-        Quotas { creations, copies, sent_at, light_queues, topic_rates, user_rates, owed, long_work }
+        Quotas { copies: Mutex::default(), sent_at: AtomicU64::default(), long_work }
     }
 }
 

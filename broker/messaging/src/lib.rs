@@ -1,52 +1,32 @@
-//! What a broker does with messages, apart from any protocol. Begin with [`Broker`], then [`produce::append()`].
+//! Puts a broker's features together, and has what spans several of them. Begin with [`Broker`].
 //!
-//! The operations in [`produce`] and [`consume`] take typed arguments, and refuse with an [`OperationError`]. A
-//! front end decodes requests, calls them, and encodes the results. It also reaches clients and other brokers for this
-//! crate ([`ClientLinks`], [`Peers`]). Only the top-level modules are public, and each lists what it offers.
+//! It knows no protocol. A front end decodes requests, calls the features' operations, and encodes the results.
 //!
-//! - `broker` is the state that operations share, and says what this replica may do in its role.
-//! - `operation` says who calls an operation, and what comes of it.
-//! - `links` has the two traits through which the crate reaches clients and other brokers.
-//! - `produce` has sends, messages that consumers send back, recalls, ends of transactions.
-//! - `consume` has pulls, pops, their receipts, consumer offsets, lite topics. `consume/skips` is the one place at
-//!   which a group goes on without a delivery, and `consume/unread` keeps the log for those that are behind.
-//! - `packs` lists the messages that have outlived their file of the log. The crate `queues` reads them.
-//! - `append` appends and confirms what the broker itself writes.
-//! - `mastership`, `promotion` own what only a master has (pops, timers, transactions), and go on where the last one
-//!   stopped (S13).
-//! - `waiting` delivers messages that wait. `hand_over` passes its progress on in a planned change (S10).
-//! - `trace` tells what has become of a message.
+//! - `promotion` begins and ends masterships, and lets each go on where the last one has stopped (S13).
 //! - `tasks` lists what runs without a request.
-//! - `settings` changes topics, groups and users, and deletes topics. The crate `catalog` owns all tables.
-//! - `clients` knows the connected producers and consumers, and their subscriptions.
-//! - `filter` evaluates tags and SQL92 expressions.
+//! - `deletions`, `undeletions` and `lite_expiry` delete topics in log, packs and each feature, and bring them back.
+//! - `retry_transfer` brings retries to a group that has changed between pulls and pops.
+//! - `unread` finds what retention has to keep, and `packs` lists the messages that have outlived their file.
+//! - `trace` tells what has become of a message.
 
 #![warn(unreachable_pub)]
 
-mod append;
 mod broker;
-pub mod clients;
-pub mod consume;
-pub mod filter;
-mod limit;
-mod links;
-mod mastership;
-mod operation;
+mod deletions;
+mod lite_expiry;
 pub mod packs;
-pub mod produce;
 mod promotion;
-pub mod settings;
+mod retry_transfer;
 mod tasks;
 pub mod trace;
-pub mod waiting;
+mod undeletions;
+mod unread;
 
-use config::{error, quotas};
+pub use broker::{Archiving, Broker};
+pub use deletions::{DeletionError, delete_topic, finish_deletions, forget_deleted};
+pub use lite_expiry::LiteExpiry;
+pub use undeletions::{finish_undeletions, kept_for_undeletion, undelete_topic};
+pub use unread::UnreadMessages;
 
-pub use broker::{Broker, LONGEST_DISPATCH, Parts};
-pub use config::{self, counters, disk_space};
-pub use error::{OperationError, group_missing, topic_missing};
-pub use links::{ClientLinks, Peers, Question};
-pub use mastership::Mastership;
-pub use operation::{Caller, Eventual, Outcome};
-pub use quotas::LongWork;
-pub use quotas::creations::CreationKind;
+/// A limit that is too high for a test to reach, with a smaller value for tests.
+type Limit<T> = catalog::Limit<T, { cfg!(test) }>;

@@ -11,14 +11,12 @@ pub mod listing;
 pub mod plan;
 pub mod usage;
 
-use crate::broker::Broker;
+use crate::Broker;
 use arc_swap::ArcSwap;
 use catalog::PackTable;
 use parking_lot::Mutex;
-use proto::body::TopicStorage;
 use proto::ha::SlaveKind;
 use proto::release::PACK_FORMAT;
-use std::collections::BTreeMap;
 
 /// What a broker keeps in memory about packs.
 #[derive(Default)]
@@ -28,19 +26,17 @@ pub struct Packs {
     pub safe: ArcSwap<PackTable>,
     /// [`Broker::promoted_ms`] when they became safe. What a slave has listed may be known to no other replica.
     pub safe_under: Mutex<Option<i64>>,
-    /// As of the last look at the disks, for the topics that [`usage::watched`] names.
-    pub usage: ArcSwap<BTreeMap<String, TopicStorage>>,
 }
 
 impl Broker {
     /// Whether new packs may be written. Each replica that could succeed the master has to serve them.
     pub fn uses_packs(&self) -> bool {
         if !self.config.has_controllers() {
-            return self.config.pack_enable == Some(true) && self.is_master();
+            return self.config.pack_enable == Some(true) && self.replica.is_master();
         }
         let members = self.replication.required_replicas().borrow().clone();
         self.config.pack_enable != Some(false)
-            && *self.replication.format_version().borrow() >= PACK_FORMAT
+            && self.replica.format_version() >= PACK_FORMAT
             && members.is_none_or(|it| it.others.values().all(|kind| *kind == Some(SlaveKind::Baton)))
     }
 }

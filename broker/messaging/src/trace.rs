@@ -6,13 +6,12 @@
 
 mod fate;
 mod group;
-pub(crate) mod reads;
 mod search;
 mod stored;
 mod waits;
 
-use crate::broker::Broker;
-use crate::error::OperationError;
+use crate::Broker;
+use config::error::OperationError;
 use proto::Offset;
 use proto::body::{MessageTrace, Traces};
 use proto::message::parse_offset_message_id;
@@ -56,7 +55,7 @@ pub fn find(broker: &Broker, topic: &str, wanted: Wanted<'_>) -> Result<Traces, 
             if let Some((host, position)) = parse_offset_message_id(name).filter(|_| found.is_empty()) {
                 // Another set has another message at this position.
                 found.extend(
-                    search.at(topic, position)?.filter(|it| [it.store_host, broker.store_host].contains(&host)),
+                    search.at(topic, position)?.filter(|it| [it.store_host, broker.replica.store_host].contains(&host)),
                 );
             }
             // Packs may be far away, so a message that the log has does not wait for them.
@@ -109,7 +108,7 @@ fn of_send(search: &Search<'_>, topic: &str, newest: &Stored) -> Result<MessageT
         position: queued.as_ref().unwrap_or(newest).position,
         tag: newest.property(TAGS).map(str::to_owned),
         keys: newest.property(KEYS).map(str::to_owned),
-        steps: waits::steps(&waited, transaction, queued.as_ref(), &broker.delay_levels),
+        steps: waits::steps(&waited, transaction, queued.as_ref(), &broker.replica.delay_levels),
         ..MessageTrace::default()
     };
     let readers = queued.map(|it| group::readers(broker, &it)).unwrap_or_default();

@@ -1,30 +1,68 @@
-//! The one reader of a broker's queues. A queue is its packs, and then the log. Begin with [`Queue`].
+//! What a feature of the broker may do with the log: read a [`Queue`], and append through the [`Writer`] of a
+//! [`Mastership`]. Begin with [`Replica`], which has both. A queue is its packs, and then the log.
 //!
 //! The store knows only the log, so clippy forbids its reads of queues outside this crate (`broker/clippy.toml`). The
 //! methods that mean only the log are called `local_…`.
 //!
+//! - `replica` and `replica_set` say what this replica may do in its role.
+//! - `mastership` begins and ends a master's rights, and `while_master` holds a feature's state for that time.
+//! - `writer` appends, and `confirmation` waits for the disk and the slaves.
+//! - `delivery` drives the tasks that append what is due, and `hand_over` pauses them for a planned change (S10).
+//! - `log` reads records by their [`LogOffset`], and `copies` limits how many bytes of them are copied.
 //! - `queue` says where a queue begins and ends, and finds offsets by time.
 //! - `read` serves consumers. It never waits: `load` brings the blocks that are missing into the `cache`.
 //! - `search` finds messages in packs by key and by their position in the log.
 //! - `local` reads what only the log has.
 //! - `pack_format` says what the parts of a pack have. Pure.
 //! - `cut` reads a topic's messages of one file of the log as the blocks of a pack.
+//! - `standalone` opens a replica in a folder, for the tests of the features.
 
 #![warn(unreachable_pub)]
 #![expect(clippy::disallowed_methods, reason = "this crate joins the store's queues with the packs")]
 
 mod cache;
+mod confirmation;
+mod copies;
 pub mod cut;
+mod delivery;
+mod hand_over;
 mod load;
 mod local;
+mod log;
+mod log_offset;
+mod mastership;
+mod operation;
 pub mod pack_format;
+mod peers;
 mod queue;
 mod read;
+mod replica;
+mod replica_set;
 mod search;
+pub mod standalone;
+mod while_master;
+mod writer;
 
+pub use confirmation::{Confirmation, Durability};
+pub use delivery::{Delivery, RETRY};
+pub use ha::{Ack, Refusal, Role, SlaveStatus, TooFewInSync, WritePermit};
+pub use hand_over::PopPermit;
 pub use load::PackSource;
+pub use local::log_position;
+pub use log::{LONGEST_DISPATCH, Log};
+pub use log_offset::LogOffset;
+pub use mastership::{Mastership, QueueState};
+pub use operation::{Eventual, Outcome};
+pub use peers::{Commit, Peers};
 pub use queue::Queue;
 pub use read::{ReadLimit, Unreadable};
+pub use replica::{Parts, Replica};
+pub use store::{
+    Appended, ByTags, DelayLevels, Fingerprint, Gap, GapCause, GetResult, GetStatus, Grown, LogSlice, MessageBytes,
+    MessageFilter, PutError, RecentMessages, StoreError,
+};
+pub use while_master::WhileMaster;
+pub use writer::{Appends, InternalAppend, InternalAppendError, Writer, own_message};
 
 use catalog::{Catalog, PackTable, Settings, attributes};
 use load::Loader;

@@ -1,7 +1,7 @@
 //! Reads only the log of this replica, and so misses what is in packs. That is right for system topics and light
 //! queues, which have no packs, and for questions about the log itself.
 
-use crate::{Queue, Queues};
+use crate::{LogOffset, Queue, Queues};
 use proto::Offset;
 use proto::queue_entry::QueueEntry;
 use std::ops::RangeInclusive;
@@ -10,6 +10,9 @@ use store::{FoundByKey, GetResult, LogSlice, Store, StoreError};
 
 /// Entries in one read, if a queue goes on with blank slots.
 const BLANK_BATCH: i64 = 4_096;
+/// So many runs of so many entries give the mean size of a queue's messages.
+const SAMPLES: i64 = 8;
+const SAMPLE_ENTRIES: i64 = 32;
 
 impl Queues {
     pub fn local_ids(&self, topic: &str) -> Vec<i32> {
@@ -19,6 +22,11 @@ impl Queues {
     /// The topics with messages whose names begin with `prefix`.
     pub fn local_topics(&self, prefix: &str) -> Vec<Arc<str>> {
         self.store.topics_with_messages(prefix)
+    }
+
+    /// The number of [`Queues::local_topics`].
+    pub fn local_topic_count(&self, prefix: &str) -> usize {
+        self.store.count_topics(prefix)
     }
 
     /// Each queue that has files, as its topic and id.
@@ -69,19 +77,29 @@ impl Queue<'_> {
         self.queues.store.store_time(self.topic, self.id, offset)
     }
 
+    /// Estimates the bytes of a queue's messages in the log, from an offset on.
+    pub fn local_bytes(self, from: i64) -> u64 {
+        let (min, end) = self.local_bounds().map_or((0, 0), |(min, end)| (min.max(from), end));
+        let step = ((end - min) / SAMPLES).max(SAMPLE_ENTRIES);
+        let starts = (min..end).step_by(step as usize);
+        let entries = starts.flat_map(|at| self.local_entries(at, SAMPLE_ENTRIES).unwrap_or_default());
+        let sizes: Vec<_> = entries.map(|it| if it.is_pre_blank() { 0 } else { it.size.max(0) as u128 }).collect();
+        (sizes.iter().sum::<u128>() * (end - min).max(0) as u128 / sizes.len().max(1) as u128) as u64
+    }
+
     pub fn local_offset_by_time(self, time: i64) -> i64 {
         self.queues.store.offset_by_time(self.topic, self.id, time)
     }
 
     /// The offset of the first message that the log has at `position` or later.
-    pub fn local_offset_from(self, position: Offset) -> Result<i64, StoreError> {
-        first_from(&self.queues.store, self.topic, self.id, position)
+    pub fn local_offset_from(self, position: LogOffset) -> Result<i64, StoreError> {
+        first_from(&self.queues.store, self.topic, self.id, position.0)
     }
 
     /// Where the log has the first message from `offset` on. 0 if the queue cannot be read, so that all is kept.
-    pub fn local_position_from(self, offset: i64) -> Option<Offset> {
+    pub fn local_position_from(self, offset: i64) -> Option<LogOffset> {
         let min = self.local_bounds().map_or(offset, |(min, _)| min);
-        position_from(&self.queues.store, self.topic, self.id, offset.max(min)).unwrap_or(Some(0))
+        position_from(&self.queues.store, self.topic, self.id, offset.max(min)).unwrap_or(Some(0)).map(LogOffset)
     }
 }
 
@@ -111,4 +129,14 @@ pub(crate) fn first_from(store: &Store, topic: &str, queue_id: i32, position: Of
         }
     }
     Ok(low)
+}
+
+/// The log offset of the first of these messages. It is 0 if they cannot be read, or if all are blank and others may
+/// follow. So the whole log is kept.
+pub fn log_position(entries: Result<Vec<QueueEntry>, StoreError>) -> LogOffset {
+    match entries.as_deref() {
+        Ok([]) => LogOffset::MAX,
+        Ok(entries) => entries.iter().find(|it| !it.is_pre_blank()).map_or(LogOffset::ZERO, LogOffset::of_entry),
+        Err(_) => LogOffset::ZERO,
+    }
 }

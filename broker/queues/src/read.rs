@@ -2,9 +2,8 @@
 
 use crate::load::unreadable;
 use crate::pack_format::Block;
-use crate::{Queue, expires_unread};
+use crate::{LogOffset, Queue, expires_unread};
 use config::error::OperationError;
-use proto::Offset;
 use proto::message::Record;
 use proto::properties;
 use store::{Gap, GapCause, GetResult, GetStatus, MessageBytes, MessageFilter, StoreError};
@@ -98,13 +97,13 @@ impl Queue<'_> {
     }
 
     /// Where the log has, or had, the message at an offset. It may have to read a pack.
-    pub async fn position(self, offset: i64) -> Result<Option<Offset>, OperationError> {
+    pub async fn position(self, offset: i64) -> Result<Option<LogOffset>, OperationError> {
         if let Some(entry) = self.local_entries(offset, 1)?.first() {
-            return Ok(Some(entry.offset));
+            return Ok(Some(LogOffset::of_entry(entry)));
         }
         let Some(pack) = self.pack_with(offset) else { return Ok(None) };
         let block = self.queues.block_at(&pack, self.id, offset).await.map_err(unreadable)?;
-        Ok(block.at(offset).and_then(|record| Some(Record::decode(record).ok()?.physical_offset)))
+        Ok(block.at(offset).and_then(|record| Some(LogOffset::of(&Record::decode(record).ok()?))))
     }
 }
 

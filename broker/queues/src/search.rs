@@ -1,8 +1,8 @@
 //! Finds messages in packs by key, and by the position that they had in the log.
 
-use crate::Queues;
 use crate::load::unreadable;
 use crate::pack_format::{FILTER_BYTES, FILTERS_IN_PART, keys_part, may_have_key};
+use crate::{LogOffset, Queues};
 use bytes::Bytes;
 use config::error::OperationError;
 use proto::Offset;
@@ -14,7 +14,7 @@ const MAX_PARTS: usize = 256;
 
 impl Queues {
     /// The message that the log had at `position`, if a block in memory has it.
-    pub fn cached_message_at(&self, position: Offset) -> Option<Bytes> {
+    pub fn cached_message_at(&self, LogOffset(position): LogOffset) -> Option<Bytes> {
         let blocks = self.loader.cached_blocks();
         let place = |message: &Bytes| Record::decode(message).map_or(Offset::MAX, |it| it.physical_offset);
         let found = blocks.iter().find_map(|block| {
@@ -29,10 +29,10 @@ impl Queues {
     /// The message that the log had at `position`, if it is in memory or in a pack of these topics.
     pub async fn packed_message_at(
         &self,
-        position: Offset,
+        LogOffset(position): LogOffset,
         topics: &[String],
     ) -> Result<Option<Bytes>, OperationError> {
-        if let Some(found) = self.cached_message_at(position) {
+        if let Some(found) = self.cached_message_at(LogOffset(position)) {
             return Ok(Some(found));
         }
         let (table, mut parts) = (self.pack_table(), 0..MAX_PARTS);

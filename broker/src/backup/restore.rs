@@ -14,11 +14,11 @@ use anyhow::{Context, bail, ensure};
 use archive::{ArchiveError, Follower, History, Piece, Point, PointName};
 use catalog::sync::SyncBody;
 use catalog::{Catalog, Update};
+use config::Config;
+use config::disk_space::human;
 use futures_util::{StreamExt, stream};
 use ha::replica::epochs::EpochHistory;
 use jiff::Timestamp;
-use messaging::config::Config;
-use messaging::disk_space::human;
 use proto::Offset;
 use proto::ha::EpochEntry;
 use proto::message::records;
@@ -231,7 +231,7 @@ impl Replica {
         let files = StoreConfig { commit_log_file_size: point.log_file_size, ..config.store() };
         node::task::blocking(move || {
             store_format::check(&files.root)?;
-            let (store, _) = Store::open(messaging::config::keep_file_sizes(files))?;
+            let (store, _) = Store::open(config::keep_file_sizes(files))?;
             // Not before the store is locked: another process may have come first.
             mark.iter().try_for_each(|mark| mark.write(&config.root()))?;
             store_format::raise(&config.root(), LOWEST_VERSION)?;

@@ -6,7 +6,7 @@
 
 use anyhow::{Context, bail, ensure};
 use catalog::json_file;
-use messaging::config::Config;
+use config::Config;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -14,6 +14,7 @@ use proto::body::{TopicConfig, TopicRestore};
 use proto::header::RestoreTopicRequest;
 use proto::message::{Message, Record, RecordCheck, check, sys_flag};
 use proto::{Offset, light_queue, properties};
+use queues::Writer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -39,7 +40,7 @@ impl LastRestore {
 
 /// Does nothing while the same restore is under way. It goes on if the operator hangs up.
 pub(crate) fn begin(server: &Arc<Server>, request: RestoreTopicRequest) -> anyhow::Result<()> {
-    let mastership = server.broker.own_mastership().context("this replica is not the master")?;
+    let mastership = server.broker.replica.own_mastership().context("this replica is not the master")?;
     let history =
         server.shelves.own_history().context("this master has no archive yet: see `mqadmin archiveStatus`")?;
     let mut last = server.last_restore.0.lock();
@@ -50,7 +51,7 @@ pub(crate) fn begin(server: &Arc<Server>, request: RestoreTopicRequest) -> anyho
     *last = Some((request.new_topic.clone(), TopicRestore::default()));
     let server = server.clone();
     node::task::spawn(async move {
-        let restored = mastership.while_it_lasts(restore(&server, history, &request)).await;
+        let restored = mastership.while_it_lasts(restore(&server, &mastership.writer, history, &request)).await;
         let restored = restored.unwrap_or_else(|| Err(anyhow!("this replica is not the master any more")));
         let error = restored.err().map(|it| format!("{it:#}"));
         tracing::info!(topic = request.topic, to = request.new_topic, ?error, "the restore of a topic has ended");
@@ -59,7 +60,12 @@ pub(crate) fn begin(server: &Arc<Server>, request: RestoreTopicRequest) -> anyho
     Ok(())
 }
 
-async fn restore(server: &Server, history: History, request: &RestoreTopicRequest) -> anyhow::Result<()> {
+async fn restore(
+    server: &Server,
+    writer: &Writer,
+    history: History,
+    request: &RestoreTopicRequest,
+) -> anyhow::Result<()> {
     let (broker, topic) = (&*server.broker, &request.topic);
     let (point, whole_at) = choose_point(&history, request.until_ms).await?;
     let settings = tables::decode_settings(&broker.config, &history.settings(&point.settings).await?, false)?;
@@ -84,7 +90,7 @@ async fn restore(server: &Server, history: History, request: &RestoreTopicReques
     prepare(broker, TopicConfig { topic_name: request.new_topic.clone(), ..config }).await?;
 
     let from = settings.deleted_topics.get(topic).copied().unwrap_or(0);
-    let mut copier = Copier { server, request, from, next: BTreeMap::new(), batch: Vec::new(), bytes: 0 };
+    let mut copier = Copier { server, writer, request, from, next: BTreeMap::new(), batch: Vec::new(), bytes: 0 };
     for pack in packs {
         let index = broker.queues.pack_index(&pack).await.map_err(|why| anyhow!(why))?;
         for entry in &index.blocks {
@@ -117,10 +123,10 @@ async fn restore(server: &Server, history: History, request: &RestoreTopicReques
 /// Creates the new topic. One that is there has to be empty, so that a second attempt doubles nothing.
 async fn prepare(broker: &Broker, wanted: TopicConfig) -> anyhow::Result<()> {
     let (name, queues) = (wanted.topic_name.clone(), wanted.read_queue_nums);
-    broker.until_queues_are_complete().await;
-    let is_empty = broker.has_caught_up() && broker.queues.ids(&name).is_empty();
+    broker.replica.until_queues_are_complete().await;
+    let is_empty = broker.replica.has_caught_up() && broker.queues.ids(&name).is_empty();
     ensure!(is_empty, "topic {name} has messages: choose another name, or delete it");
-    broker.change(vec![Change::CreateTopic(wanted)]).await?;
+    broker.topics.change(vec![Change::CreateTopic(wanted)]).await?;
     let has = broker.catalog.settings().topics.config(&name).map_or(0, |it| it.read_queue_nums);
     ensure!(has >= queues, "topic {name} has {has} queues, and needs {queues}");
     Ok(())
@@ -138,6 +144,7 @@ fn without_old_light_queues(old: &str, parent: &str) -> String {
 
 struct Copier<'a> {
     server: &'a Server,
+    writer: &'a Writer,
     request: &'a RestoreTopicRequest,
     /// Records before this belong to an earlier topic of the same name.
     from: Offset,
@@ -158,7 +165,7 @@ impl Copier<'_> {
             self.append().await?;
         }
         self.next.insert(record.queue_id, record.physical_offset + 1);
-        let (topic, store_host) = (self.request.new_topic.as_str().into(), self.server.broker.store_host);
+        let (topic, store_host) = (self.request.new_topic.as_str().into(), self.server.broker.replica.store_host);
         let properties = without_old_light_queues(record.properties, &self.request.new_topic);
         self.batch.push(Message { topic, store_host, properties, ..record.to_message() });
         self.bytes += record.size;
@@ -173,10 +180,10 @@ impl Copier<'_> {
         let topic = topic.context("the new topic was deleted")?;
         // The old topic may have had more queues when it got these messages.
         if let Some(needed) = batch.iter().map(|it| it.queue_id + 1).max().filter(|it| *it > topic.read_queue_nums) {
-            broker.change(vec![Change::PutTopic(TopicConfig { read_queue_nums: needed, ..topic })]).await?;
+            broker.topics.change(vec![Change::PutTopic(TopicConfig { read_queue_nums: needed, ..topic })]).await?;
         }
         if !batch.is_empty() {
-            broker.put_confirmed(&batch).await?;
+            self.writer.append_confirmed(&batch).await?;
         }
         self.server.last_restore.change(|it| it.messages += batch.len() as u64);
         Ok(())

@@ -1,6 +1,6 @@
 //! The file `protected`: this store's clients have not been relying on a broker that serves everybody.
 
-use messaging::config::Config;
+use config::Config;
 use std::net::SocketAddr;
 
 const FILE: &str = "protected";

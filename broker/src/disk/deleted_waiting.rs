@@ -30,7 +30,7 @@ fn count(broker: &Broker) -> i64 {
         (TIMER_TOPIC, 0, catalog.timers(|timers| timers.first_open)),
         (TRANS_HALF_TOPIC, 0, catalog.offset(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0)),
     ];
-    let levels = 1..=broker.delay_levels.max();
+    let levels = 1..=broker.replica.delay_levels.max();
     progress.extend(levels.map(|level| (SCHEDULE_TOPIC, level - 1, Some(catalog.delay_offset(level)))));
     let lacking =
         |(topic, queue_id, at): (_, _, Option<i64>)| Some(broker.queues.get(topic, queue_id).bounds()?.0 - at?);

@@ -5,7 +5,7 @@
 //! others have. RocketMQ's broker takes it for empty too if `enableDLegerCommitLog` is switched off, and deletes its
 //! consume queues.
 
-use messaging::config::Config;
+use config::Config;
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use store::dledger::{KEPT_PREFIX, OnDamage};

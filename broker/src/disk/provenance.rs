@@ -3,11 +3,10 @@
 //! The store's lock keeps another broker out only while the owner runs.
 
 use crate::stop::stopped;
-use catalog::Catalog;
-use catalog::json_file;
 use catalog::missing_tables::{self, MissingTables};
+use catalog::{Catalog, json_file};
+use config::{Config, host_name};
 use messaging::Broker;
-use messaging::config::{Config, host_name};
 use std::sync::Arc;
 use std::time::Duration;
 use store::Recovery;
@@ -71,7 +70,7 @@ pub fn loss(recovery: &Recovery, catalog: &Catalog) -> ha::Loss {
 
 /// Makes the store this set's, once the name has proved right: the broker leads, or its log matches its master's.
 pub async fn claim_when_proved(broker: Arc<Broker>, stop: CancellationToken) {
-    while !broker.is_master() && !broker.replication.log_matched_master() {
+    while !broker.replica.is_master() && !broker.replication.log_matched_master() {
         if stopped(&stop, LOOK_AGAIN).await {
             return;
         }

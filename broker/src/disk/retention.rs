@@ -15,13 +15,12 @@
 
 use super::dledger_store;
 use crate::stop::stopped;
+use catalog::attributes::BOUND_TO;
+use config::Config;
+use config::disk_space::{self, Space};
 use ha::HaStatus;
-use messaging::config::Config;
-use messaging::consume::{BOUND_TO, UnreadMessages};
-use messaging::disk_space::{self, Space};
 use messaging::packs::usage;
-use messaging::settings::kept_for_undeletion;
-use messaging::{Broker, waiting};
+use messaging::{Broker, UnreadMessages, kept_for_undeletion};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
 use proto::{Offset, light_queue};
@@ -60,7 +59,7 @@ impl ClockLeaps {
 /// Looks at the disks every `cleanResourceInterval`, and deletes files. None expires soon after the clock was set
 /// ahead.
 pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
-    let period = || Duration::from_millis(broker.live().clean_resource_interval);
+    let period = || Duration::from_millis(broker.replica.live().clean_resource_interval);
     let folder = broker.config.store().commit_log;
     let (mut clock, mut was_doubtful) = (ClockLeaps::default(), false);
     limit_sends(&broker);
@@ -85,7 +84,8 @@ pub async fn clean_up(broker: Arc<Broker>, stop: CancellationToken) {
             continue; // the disk may have enough room now
         }
         let hour = jiff::ZonedDateTime::now().hour();
-        let Some((free, age)) = cleaning(&broker.live(), Disks { log: space, fullest }, hour, is_doubtful) else {
+        let Some((free, age)) = cleaning(&broker.replica.live(), Disks { log: space, fullest }, hour, is_doubtful)
+        else {
             continue;
         };
         let free = old_log.map_or(free, |folder| beside_old_log(free, &folder));
@@ -110,7 +110,7 @@ pub async fn name_lagging_groups(broker: &Arc<Broker>) {
         false => Vec::new(),
     };
     let Ok(lagging) = node::task::blocking(find).await else { return };
-    let before = broker.lagging_groups.swap(Arc::new(lagging.clone()));
+    let before = broker.replica.disk_use.lagging_groups.swap(Arc::new(lagging.clone()));
     for new in lagging.iter().filter(|it| !before.iter().any(|old| (&old.group, &old.topic) == (&it.group, &it.topic)))
     {
         tracing::warn!(advice = new.cure(), "{new}; no file expires before it has read on");
@@ -119,7 +119,7 @@ pub async fn name_lagging_groups(broker: &Arc<Broker>) {
 
 /// The size of the disk with the packs, if it is so full that the topics which fill it get no sends.
 pub fn full_disk(broker: &Broker) -> Option<u64> {
-    let (config, space) = (broker.live(), disk_space::space(&broker.config.root()));
+    let (config, space) = (broker.replica.live(), disk_space::space(&broker.config.root()));
     let refuses = config.disk_space_warning_level_ratio < 100 && !config.clean_file_forcibly_enable;
     (refuses && space.is_almost_full(&config)).then_some(space.total)
 }
@@ -129,23 +129,23 @@ async fn measure_topics(broker: &Arc<Broker>) {
     let reader = broker.clone();
     let measure = move || usage::measure(&reader, &usage::watched(&reader), full_disk(&reader));
     let Ok(topics) = node::task::blocking(measure).await else { return };
-    let before = broker.packs.usage.load_full();
+    let before = broker.replica.disk_use.topics.load_full();
     for new in topics.iter().filter(|it| it.fills_disk && !before.get(&it.topic).is_some_and(|old| old.fills_disk)) {
         let (topic, kept_for, advice) = (&new.topic, new.kept_for(), new.cure());
         tracing::warn!(topic, kept_for, advice, "the disk is almost full: sends to a topic that fills it are refused");
     }
-    broker.packs.usage.store(Arc::new(topics.into_iter().map(|it| (it.topic.clone(), it)).collect()));
+    broker.replica.disk_use.topics.store(Arc::new(topics.into_iter().map(|it| (it.topic.clone(), it)).collect()));
 }
 
 /// Applies `diskSpaceWarningLevelRatio` to the store's fullest disk, and returns its space.
 fn limit_sends(broker: &Broker) -> Space {
     let (space, folder) = disk_space::fullest(&broker.config);
     let has_refused = broker.replication.has_full_disk();
-    let refuses = space.refuses_sends(&broker.live(), has_refused);
+    let refuses = space.refuses_sends(&broker.replica.live(), has_refused);
     broker.replication.report_full_disk(refuses);
     if refuses && !has_refused {
         let used = format!("{:.0} %", space.used_ratio() * 100.0);
-        let lagging = broker.lagging_groups.load().first().map(|it| format!("{it}: {}", it.cure()));
+        let lagging = broker.replica.disk_use.lagging_groups.load().first().map(|it| format!("{it}: {}", it.cure()));
         let advice = lagging.unwrap_or_else(|| "free room, or lower fileReservedTime".to_owned());
         let folder = folder.display();
         tracing::warn!(%folder, used, advice, "the disk has reached diskSpaceWarningLevelRatio: sends are refused");
@@ -196,10 +196,10 @@ fn beside_old_log(free: FreeSpace, folder: &Path) -> FreeSpace {
 /// Deletes the oldest parts that were cut from the log if there is more than `maxTruncatedBytes` of them. Returns
 /// whether any went.
 async fn limit_truncated(broker: &Arc<Broker>, space: Space) -> bool {
-    if is_catching_up(broker) && !space.is_almost_full(&broker.live()) {
+    if is_catching_up(broker) && !space.is_almost_full(&broker.replica.live()) {
         return false;
     }
-    let (store, (most, newest)) = (broker.store.clone(), truncated_limit(&broker.live(), space));
+    let (store, (most, newest)) = (broker.store.clone(), truncated_limit(&broker.replica.live(), space));
     let deleted = node::task::blocking(move || store.limit_truncated(most, newest)).await;
     if let Ok(Err(error)) = &deleted {
         tracing::warn!(%error, "what was cut from the commit log is not deleted");
@@ -240,7 +240,7 @@ pub enum FreeSpace {
 /// finish its copy. A replica that may succeed the master keeps what the master has, whatever its own clock and
 /// `fileReservedTime` say. Otherwise consumers would skip their backlog after a failover.
 pub async fn needed_by_others(broker: &Broker) -> Offset {
-    if broker.is_master() || !broker.config.has_controllers() || broker.config.async_learner {
+    if broker.replica.is_master() || !broker.config.has_controllers() || broker.config.async_learner {
         return copied_to(&broker.replication.status()).min(crate::backup::needed_from(broker));
     }
     static WARNINGS: LogLimiter = LogLimiter::new();
@@ -278,12 +278,21 @@ impl KeptFrom {
             if free == FreeSpace::Enough { needed_from.min(kept_for_undeletion(broker, now_ms)) } else { Offset::MAX };
         // Read first, because only messages in the queues are known to wait.
         let dispatched = broker.store.dispatched_offset();
-        let open_from = if free == FreeSpace::Forced { Offset::MAX } else { waiting::first_half_position(broker) };
-        let waiting = waiting::first_timer_position(broker).min(waiting::first_delayed_position(broker)).min(open_from);
+        let open_from = if free == FreeSpace::Forced {
+            Offset::MAX
+        } else {
+            transactions::first_half_position(&broker.replica).get()
+        };
+        let waiting = broker
+            .timers
+            .first_timer_position()
+            .get()
+            .min(timers::first_delayed_position(&broker.replica).get())
+            .min(open_from);
         let unread = match free {
             FreeSpace::Forced => Offset::MAX,
             // Any message may be unread, until a master's tables say otherwise.
-            _ if broker.check_tables().is_err() => 0,
+            _ if broker.replica.check_tables().is_err() => 0,
             _ => {
                 let unread = UnreadMessages::with_packs_below(broker, packs_count_below(broker, needed_from));
                 let held = if free == FreeSpace::Enough { unread.first_held_position() } else { Offset::MAX };
@@ -296,8 +305,8 @@ impl KeptFrom {
 
 /// Only the master knows that each of its successors has a pack listed. It then deletes its own file.
 fn packs_count_below(broker: &Broker, needed_from: Offset) -> Offset {
-    match broker.promoted_ms() {
-        None if broker.is_master() => 0,
+    match broker.replica.promoted_ms() {
+        None if broker.replica.is_master() => 0,
         None => needed_from,
         promoted if promoted == *broker.packs.safe_under.lock() => Offset::MAX,
         Some(_) => 0,
@@ -315,13 +324,13 @@ pub async fn expire(broker: &Arc<Broker>, cleaning: Cleaning) -> anyhow::Result<
 pub async fn move_dead_letters(broker: Arc<Broker>, cleaning: Cleaning) {
     let reader = broker.clone();
     let in_the_way = move || {
-        let first = waiting::first_dead_letter_position(&reader);
+        let first = retries::first_dead_letter_position(&reader.replica).get();
         let expired =
             || reader.store.expired_below(cleaning.now_ms, KeptFrom::find(&reader, cleaning).all, cleaning.age);
         (first < Offset::MAX).then(expired).filter(|expired| first < *expired)
     };
     if let Ok(Some(expired)) = node::task::blocking(in_the_way).await {
-        waiting::move_dead_letters(&broker, expired).await;
+        broker.retries.move_dead_letters(queues::LogOffset::new(expired)).await;
     }
 }
 
@@ -334,8 +343,11 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
     // At the end of time every file has expired.
     let now_ms = if free == FreeSpace::Forced { i64::MAX } else { now_ms };
     let kept = KeptFrom::find(broker, cleaning);
-    let dead_letters =
-        if free == FreeSpace::Forced { Offset::MAX } else { waiting::first_dead_letter_position(broker) };
+    let dead_letters = if free == FreeSpace::Forced {
+        Offset::MAX
+    } else {
+        retries::first_dead_letter_position(&broker.replica).get()
+    };
     let mut removed = broker.store.clean_expired_before(now_ms, kept.all.min(dead_letters), age)?;
     let waits_from = kept.waiting.min(dead_letters);
     if removed == 0 && broker.store.lacks_room() && kept.members >= second_file(&broker.store) {
@@ -352,7 +364,7 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
         forget_expired_lite_topics(broker);
     }
     let mut used = broker.catalog.read(|progress| progress.offsets().topics());
-    used.append(&mut broker.clients.lock().subscribed_topics());
+    used.append(&mut broker.groups.clients().subscribed_topics());
     // A topic that comes back goes on with its offsets, also if only its packs have messages.
     let is_used = |topic: &str| {
         let topics = &broker.catalog.settings().topics;
@@ -360,7 +372,8 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
         used.contains(topic) || topics.get(topic).is_some() || can_return()
     };
     // A replica that is still copying cannot tell its master's live light queues from the expired ones.
-    let light_queues = broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.is_master() { 1 } else { 4 });
+    let light_queues =
+        broker.config.max_lmq_consume_queue_num.saturating_mul(if broker.replica.is_master() { 1 } else { 4 });
     broker.store.forget_topics(&is_used, light_queues)?;
     truncated.map(|()| removed)
 }
@@ -369,11 +382,11 @@ pub fn clean(broker: &Broker, cleaning: Cleaning) -> Result<usize, StoreError> {
 /// so the table would fill up. A group without an offset begins with a lite topic's oldest message, and misses none.
 fn forget_expired_lite_topics(broker: &Broker) {
     // A new master's queues may look empty until it has caught up.
-    if !broker.has_caught_up() {
+    if !broker.replica.has_caught_up() {
         return;
     }
     let settings = broker.catalog.settings().clone();
-    let read = broker.subscribed_light_queues();
+    let read = broker.pops.subscribed_light_queues();
     let is_empty = |queue: &str| broker.queues.get(queue, light_queue::QUEUE_ID).bounds().is_none_or(|it| it.0 >= it.1);
     let mut expired = broker.catalog.read(|progress| progress.offsets().topics());
     expired.retain(|it| light_queue::is_light(it) && !read.contains(it.as_str()) && is_empty(it));

@@ -99,7 +99,7 @@ impl Scrubber {
 pub async fn run(server: Arc<Server>, stop: CancellationToken) {
     let Server { scrubber, broker, .. } = &*server;
     while !stop.is_cancelled() {
-        if scrubber.passes.lock().is_due(monotonic_ms(), broker.live().scrub_interval_hours) {
+        if scrubber.passes.lock().is_due(monotonic_ms(), broker.replica.live().scrub_interval_hours) {
             scrubber.begin(&broker.store);
         }
         tokio::select! {
@@ -125,7 +125,7 @@ async fn verify_log(server: &Server, pass: &Passes, stop: &CancellationToken) ->
     let (mut position, to) = (pass.from, pass.to);
     broker.store.begin_scrub();
     loop {
-        let rate = broker.live().scrub_bytes_per_second;
+        let rate = broker.replica.live().scrub_bytes_per_second;
         let bytes = ((rate as f64 * STEP.as_secs_f64()) as u64).min(LARGEST_STEP) as usize;
         let store = broker.store.clone();
         let Ok(next) = node::task::computing(move || store.scrub(to, bytes)).await else { return false };
@@ -157,7 +157,7 @@ async fn verify_packs(server: &Server, pass: &Passes, stop: &CancellationToken) 
 
 /// How long so many bytes take at `scrubBytesPerSecond`.
 fn time_for(server: &Server, bytes: i64) -> Duration {
-    Duration::from_secs_f64(bytes as f64 / server.broker.live().scrub_bytes_per_second as f64)
+    Duration::from_secs_f64(bytes as f64 / server.broker.replica.live().scrub_bytes_per_second as f64)
 }
 
 #[cfg(test)]

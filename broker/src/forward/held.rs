@@ -3,12 +3,12 @@
 use super::budget::{Budget, Room, Share};
 use super::metrics::ForwardMetrics;
 use super::to_master::{Outgoing, ToMaster};
+use config::Config;
 use forwarding::driver::{Driver, Environment};
 use forwarding::masters::Availabilities;
 use forwarding::pause::Pauses;
 use forwarding::treatment::Treatment;
 use ha::RoleState;
-use messaging::config::Config;
 use node::remoting::Client;
 use proto::Millis;
 use proto::remoting::Frame;

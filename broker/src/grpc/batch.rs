@@ -7,7 +7,7 @@ use super::operation::Operation;
 use super::renewal;
 use super::session::Session;
 use super::status::internal;
-use messaging::consume::{Polled, PopRequest};
+use pop::{Polled, PopRequest};
 use proto::grpc::Receipt;
 use proto::grpc::outgoing::{Delivery, Popped};
 use proto::grpc::v2::Status;

@@ -7,7 +7,7 @@ use super::sessions::Sessions;
 use crate::wire::no_namespaces;
 use auth::Check;
 use axum::http::HeaderMap;
-use messaging::clients::LONGEST_ID;
+use groups::clients::LONGEST_ID;
 use node::grpc::Peer;
 use proto::grpc::v2::{Code, Resource, Status};
 use proto::grpc::{

@@ -4,24 +4,22 @@ use super::operation::{Failure, Here, Operation};
 use super::other_sets::OtherSets;
 use super::status::{self, internal, successful};
 use super::topic_type::TopicType;
-use crate::forward;
 use crate::peers::topology::{BrokerSet, NoSets, Sets};
-use crate::router;
 use crate::server::Server;
 use crate::wire::BROKER_SET;
+use crate::{forward, router};
 use catalog::attributes::{Attributes, is_fifo_type};
 use ha::Role;
 use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::remoting::{Client, Connection, Reply};
 use parking_lot::Mutex;
-use proto::Millis;
 use proto::body::{SubscriptionGroupConfig, TopicConfig};
 use proto::code::{request, response};
 use proto::grpc::v2::{Code, Status};
 use proto::header::{GetSubscriptionGroupConfigRequest, GetTopicConfigRequest};
-use proto::printable;
 use proto::remoting::Frame;
+use proto::{Millis, printable};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,11 +73,11 @@ impl Cluster {
     }
 
     pub async fn sets(&self, topic: &str) -> Result<Sets, Status> {
-        self.server.topology.sets(self.broker(), topic).await.map_err(|why| no_sets(topic, why))
+        self.server.topology.sets(&self.broker().replica, topic).await.map_err(|why| no_sets(topic, why))
     }
 
     pub async fn newest_sets(&self, topic: &str) -> Result<Sets, Status> {
-        self.server.topology.newest_sets(self.broker(), topic).await.map_err(|why| no_sets(topic, why))
+        self.server.topology.newest_sets(&self.broker().replica, topic).await.map_err(|why| no_sets(topic, why))
     }
 
     /// For how long this broker has found a set without a master.

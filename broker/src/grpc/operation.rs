@@ -3,14 +3,13 @@
 
 use super::status::{self, internal, successful};
 use crate::server::Server;
-use crate::wire::{self, consume::caller, headers};
-use messaging::OperationError;
-use messaging::consume::{self, PollResult, Polled, PopRequest, PoppedMessage, TimeChange};
-use messaging::produce::{
-    self, Accepted, Appended, Durability, Obstacle, SendOrigin, SendRequest, TransactionEnd, end_transaction, recall,
-};
+use crate::wire::consume::caller;
+use crate::wire::{self, headers};
+use config::error::OperationError;
 use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
+use pop::{PollResult, Polled, PopRequest, PoppedMessage, TimeChange};
+use produce::{Accepted, Appended, Obstacle, SendOrigin, SendRequest};
 use proto::body::{GetConsumerListByGroupResponseBody, LiteSubscriptionRequest};
 use proto::code::{request, response};
 use proto::forward::{ForwardHeader, ForwardOutcome, LAYOUT, UNIQUE_IDS};
@@ -18,7 +17,9 @@ use proto::grpc::v2::Status;
 use proto::header::*;
 use proto::pop::ReceiptHandle;
 use proto::remoting::Frame;
+use queues::Durability;
 use std::sync::Arc;
+use transactions::TransactionEnd;
 
 pub trait Operation: Sync {
     type Output;
@@ -82,7 +83,7 @@ impl Operation for Append {
         };
         let (stored, confirmation) = loop {
             let Appended { mut outcomes, confirmation, obstacle } =
-                produce::append(broker, epoch, std::iter::once(Ok((self.send.clone(), origin))));
+                broker.sends.append(epoch, std::iter::once(Ok((self.send.clone(), origin))));
             match obstacle {
                 None => break (outcomes.remove(0).map_err(refused)?, confirmation.expect("a stored send has one")),
                 Some(Obstacle::NotMaster) => return Err(Failure::NotMaster),
@@ -131,7 +132,7 @@ impl Operation for TransactionEnd {
     const CODE: i32 = request::END_TRANSACTION;
 
     async fn execute(&self, here: Here<'_>) -> Result<(), Failure> {
-        Ok(end_transaction(&here.server.broker, self).await?)
+        Ok(here.server.broker.transactions.end_transaction(self).await?)
     }
 
     fn encode(&self) -> Frame {
@@ -149,7 +150,7 @@ impl Operation for RecallMessageRequest {
     const CODE: i32 = request::RECALL_MESSAGE;
 
     async fn execute(&self, here: Here<'_>) -> Result<String, Failure> {
-        Ok(recall(&here.server.broker, &self.topic, &self.recall_handle, here.connection.peer).await?)
+        Ok(here.server.broker.timers.recall(&self.topic, &self.recall_handle, here.connection.peer).await?)
     }
 
     fn encode(&self) -> Frame {
@@ -171,7 +172,7 @@ impl Operation for PopRequest {
 
     async fn execute(&self, here: Here<'_>) -> Result<Polled, Failure> {
         let broker = &here.server.broker;
-        Ok(broker.as_master()?.pop(broker, caller(here.connection), self.clone())?.wait().await?)
+        Ok(broker.pops.pop(caller(here.connection), self.clone())?.wait().await?)
     }
 
     fn encode(&self) -> Frame {
@@ -195,7 +196,7 @@ impl Operation for LiteSubscriptionRequest {
     const CODE: i32 = request::LITE_SUBSCRIPTION_CTL;
 
     async fn execute(&self, here: Here<'_>) -> Result<(), Failure> {
-        Ok(consume::subscribe_lite(&here.server.broker, self.clone())?)
+        Ok(here.server.broker.pops.subscribe_lite(self.clone())?)
     }
 
     fn encode(&self) -> Frame {
@@ -246,14 +247,14 @@ impl Operation for Settle {
 
     async fn execute(&self, here: Here<'_>) -> Result<Self::Output, Failure> {
         let broker = &here.server.broker;
-        let master = broker.as_master()?;
+        let pops = &broker.pops;
         let message = self.0.clone();
         let settled = match self.1 {
-            Settlement::Ack => master.ack(broker, message),
-            Settlement::DeadLetter => master.dead_letter(broker, message),
-            Settlement::Renew(time) => master.renew(broker, message, time),
+            Settlement::Ack => pops.ack(message),
+            Settlement::DeadLetter => pops.dead_letter(message),
+            Settlement::Renew(time) => pops.renew(message, time),
             Settlement::Change(time) => {
-                return Ok(Some(master.change_invisible_time(broker, message, time)?.wait().await?));
+                return Ok(Some(pops.change_invisible_time(message, time)?.wait().await?));
             }
         };
         Ok(settled?.wait().await.map(|()| None)?)

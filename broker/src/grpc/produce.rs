@@ -10,9 +10,9 @@ use super::topic_type::TopicType;
 use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
 use catalog::declaration::layout::Layout;
-use messaging::config::Config;
-use messaging::produce::{self, Accepted, Attempt, CommitOrRollback, SendRequest, TransactionEnd};
+use config::Config;
 use node::clock::{monotonic_ms, wall_ms};
+use produce::{Accepted, Attempt, SendRequest};
 use proto::Millis;
 use proto::batch::{self, BatchMessage};
 use proto::code::request;
@@ -26,6 +26,7 @@ use proto::timer::RecallHandle;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use transactions::{CommitOrRollback, TransactionEnd};
 
 /// For so long a set without a master still gets the repeats of its messages, where they are to be stored once. An SDK
 /// has used up its attempts by then.
@@ -50,10 +51,11 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     let attempt = if arrival.relayed().repeat_age.is_some() { Attempt::Repeat } else { Attempt::First };
     cluster
         .broker()
+        .sends
         .check_user_limits(&session.user, attempt, || [request.messages.len(), arrived])
         .map_err(status::of_error)?;
     let topic_type = cluster.topic_type(topic, &sets).await?;
-    let mut messages = checked(&cluster.broker().live(), topic, topic_type, request.messages)?;
+    let mut messages = checked(&cluster.broker().replica.live(), topic, topic_type, request.messages)?;
     if arrival.abilities().makes_ids_per_call {
         let producer = format!("{:08X}", proto::message::body_crc(session.id.as_bytes()));
         messages.iter_mut().for_each(|it| proto::properties::push(&mut it.properties, PRODUCER, &producer));
@@ -120,7 +122,7 @@ async fn append(
     loop {
         let settings = Arc::clone(&session.cluster.broker().catalog.settings());
         let layout = placement::layout_of(&settings.declaration, &sets, topic, key);
-        let away = session.cluster.server().topology.away_sets(session.cluster.broker(), topic);
+        let away = session.cluster.server().topology.away_sets(&session.cluster.broker().replica, topic);
         let place = match layout {
             Some(layout) => Ok(layout.place(key).map(|(set, queue_id)| Place { set, queue_id })),
             None => placement::beside_away_sets(&sets, &away, key),
@@ -230,8 +232,8 @@ fn places_without_group<'a>(
     let cluster = &session.cluster;
     let broker = cluster.broker();
     let is_stored_once = match broker.catalog.settings().topics.config(topic) {
-        Some(config) => produce::deduplicates(&broker.live(), config),
-        None => broker.live().deduplicate_sends,
+        Some(config) => produce::deduplicates(&broker.replica.live(), config),
+        None => broker.replica.live().deduplicate_sends,
     };
     if is_stored_once {
         let is_given_up = |set: &BrokerSet| cluster.masterless_for(set) > REPEATS_END || set.replicas.is_empty();
@@ -292,7 +294,7 @@ pub async fn end_transaction(arrival: Arrival, request: v2::EndTransactionReques
         topic: Some(topic.to_owned()),
         producer_group: topic.to_owned(),
         half_offset: id.half_offset,
-        position: id.position,
+        position: queues::LogOffset::new(id.position),
         decision: match request.resolution() {
             TransactionResolution::Commit => Some(CommitOrRollback::Commit),
             TransactionResolution::Rollback => Some(CommitOrRollback::Rollback),

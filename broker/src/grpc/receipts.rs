@@ -5,10 +5,10 @@ use super::deliveries::Held;
 use super::operation::Settlement;
 use super::session::Session;
 use super::status;
+use config::Config;
 use futures_util::future::join_all;
-use messaging::config::Config;
-use messaging::consume::TimeChange;
 use node::clock::{monotonic_ms, wall_ms};
+use pop::TimeChange;
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Status};
 use proto::grpc::{MOST_MESSAGES, Receipt};
@@ -46,7 +46,7 @@ pub async fn change(
 ) -> Result<v2::ChangeInvisibleDurationResponse, Status> {
     let (topic, group) = (topic_name(&request.topic)?, group_name(&request.group)?);
     let session = arrival.admit_consumer(request::CHANGE_MESSAGE_INVISIBLETIME, topic, group).await?;
-    let invisible_ms = invisible_ms(&session.cluster.broker().live(), request.invisible_duration, 0)?;
+    let invisible_ms = invisible_ms(&session.cluster.broker().replica.live(), request.invisible_duration, 0)?;
     let is_suspended = request.suspend == Some(true);
     let change = Settlement::Change(TimeChange { invisible_ms, is_suspended, needs_issuer: false });
     let (status, receipt_handle) = match settle(&session, topic, group, &request.receipt_handle, change).await {

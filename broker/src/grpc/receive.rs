@@ -13,11 +13,12 @@ use super::settings::{LONGEST_POLL_MS, max_attempts};
 use super::status::internal;
 use super::{lite, renewal};
 use crate::peers::topology::BrokerSet;
+use catalog::attributes::BOUND_TO;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use messaging::consume::{BOUND_TO, PollResult, PopRequest};
 use node::clock::{monotonic_ms, wall_ms};
 use node::log_limiter::LogLimiter;
+use pop::{PollResult, PopRequest};
 use prost::Message;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
@@ -77,7 +78,7 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     let invisible_time = match request.auto_renew {
         true => session.renewals.invisible_time as i64,
         false => {
-            let config = cluster.broker().live();
+            let config = cluster.broker().replica.live();
             invisible_ms(&config, request.invisible_duration, config.min_invisible_time_mills_for_recv.max(1))?
         }
     };

@@ -8,7 +8,7 @@ use super::sdk::Replicas;
 use super::session::Session;
 use crate::peers::topology::{BrokerSet, Sets};
 use auth::Check;
-use messaging::consume::BOUND_TO;
+use catalog::attributes::BOUND_TO;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
 use proto::grpc::v2::{self, Code, Endpoints, MessageType, Permission, Resource, Status};
@@ -182,7 +182,7 @@ pub async fn form(arrival: &Arrival, session: &Session, access_point: Endpoints)
 async fn names_a_broker(session: &Session, named: &[v2::Address]) -> bool {
     let broker = session.cluster.broker();
     let mut known = session.cluster.server().topology.all_addresses();
-    known.insert(broker.address.clone());
+    known.insert(broker.replica.address.clone());
     let has = |known: &BTreeSet<String>| {
         let parts = known.iter().filter_map(|it| it.rsplit_once(':'));
         parts.map(|(host, port)| (host.trim_matches(['[', ']']), port.parse().ok())).any(|(host, port)| {

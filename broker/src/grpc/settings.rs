@@ -1,7 +1,7 @@
 //! The settings that the server dictates to a client. Pure.
 
 use super::sdk::{Abilities, Pauses};
-use messaging::config::Config;
+use config::Config;
 use proto::body::SubscriptionGroupConfig;
 use proto::grpc::v2::retry_policy::Strategy;
 use proto::grpc::v2::{self, Duration, RetryPolicy};
@@ -18,7 +18,7 @@ pub const LITE_QUOTA: i32 = 2_000;
 
 /// How often a group gets a message before that becomes a dead letter.
 pub fn max_attempts(group: &SubscriptionGroupConfig) -> i32 {
-    group.retry_max_times.max(0).saturating_add(1)
+    retries::max_retries(Some(group), None).max(0).saturating_add(1)
 }
 
 pub fn complete_publishing(publishing: &mut v2::Publishing, config: &Config) -> RetryPolicy {

@@ -2,7 +2,7 @@
 //! all of them take the way through remoting's codes.
 
 use crate::wire;
-use messaging::OperationError;
+use config::error::OperationError;
 use proto::code::response::*;
 use proto::forward::MAY_HAVE_EFFECT;
 use proto::grpc::v2::{Code, Status};

@@ -7,9 +7,9 @@ use super::session::{Session, Stream};
 use super::{lite, questions, renewal, route, settings};
 use auth::Check;
 use bytes::Bytes;
+use catalog::attributes::BOUND_TO;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use messaging::consume::BOUND_TO;
 use node::grpc::RequestMemory;
 use proto::body::{LiteAction, LiteSubscription};
 use proto::code::request::{HEART_BEAT, UNREGISTER_CLIENT};
@@ -123,7 +123,7 @@ async fn complete(arrival: &Arrival, settings: &mut v2::Settings) -> Result<Arc<
             if !session.chooses_sets.load(Ordering::Relaxed) {
                 reach_all_sets(&session, &topics).await;
             }
-            (session, settings::complete_publishing(publishing, &arrival.cluster().broker().live()))
+            (session, settings::complete_publishing(publishing, &arrival.cluster().broker().replica.live()))
         }
         Some(PubSub::Subscription(subscription)) => subscribe(arrival, subscription).await?,
         None => {

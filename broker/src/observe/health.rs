@@ -70,7 +70,7 @@ fn readiness(server: &Server) -> Result<String, String> {
 /// Comes before the role, because a replica with its master's address never gets one.
 fn own_address(server: &Server) -> Result<(), String> {
     match server.presence.is_address_taken.load(Ordering::Relaxed) {
-        true => Err(format!("another broker has answered at {}: correct `brokerIP1`", server.broker.address)),
+        true => Err(format!("another broker has answered at {}: correct `brokerIP1`", server.broker.replica.address)),
         false => Ok(()),
     }
 }
@@ -78,7 +78,7 @@ fn own_address(server: &Server) -> Result<(), String> {
 /// A broker is ready only when a nameserver has registered it, because clients find it there. It stays ready if the
 /// nameservers fail later.
 fn found(server: &Server, role: String) -> Result<String, String> {
-    let nameservers = server.broker.live().nameservers();
+    let nameservers = server.broker.replica.live().nameservers();
     if nameservers.is_empty() || server.presence.announced.load(Ordering::Acquire) {
         return Ok(role);
     }

@@ -1,8 +1,8 @@
 //! Metrics of how far consumer groups are behind, with a sample for each group and topic. Only the master has them,
 //! because its slaves would repeat the same samples.
 
+use config::counters::labels;
 use messaging::Broker;
-use messaging::counters::labels;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels};
 use proto::body::FlowSample;
@@ -40,12 +40,13 @@ impl Lag {
 }
 
 pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
-    let (told, left_out) = if broker.is_master() { furthest_behind(all(broker), MOST) } else { (Vec::new(), 0) };
+    let (told, left_out) =
+        if broker.replica.is_master() { furthest_behind(all(broker), MOST) } else { (Vec::new(), 0) };
     // Dead letters count for the topic that they come from, which is no retry topic and no light queue.
     for it in told.iter().filter(|it| !it.topic.starts_with(RETRY_PREFIX) && !light_queue::is_light(&it.topic)) {
         // Create the counter at 0. Prometheus' `increase` does not see the first event of a counter that begins with
         // it.
-        broker.metrics.dead_letters_of(&it.topic, &it.group);
+        broker.replica.metrics.dead_letters_of(&it.topic, &it.group);
     }
     let each = |value: fn(&Lag) -> i64| told.iter().map(move |it| (it.labels(), value(it) as f64));
     gauges.many("rocketmq_consumer_lag_messages", "Messages that a group has not consumed", each(|it| it.messages));
@@ -64,7 +65,7 @@ pub(super) fn write_gauges(gauges: &mut Gauges, broker: &Broker) {
 pub(super) fn sample(broker: &Broker, at_ms: i64) -> BTreeMap<String, u32> {
     let all: Vec<Lag> = all(broker).into_iter().filter(|lag| !is_system_group(&lag.group)).collect();
     let flow = |Lag { group, topic, messages, written, .. }: &Lag| {
-        let is_offline = broker.clients.lock().count_members(group) == 0;
+        let is_offline = broker.groups.clients().count_members(group) == 0;
         let sample = FlowSample { at_ms, written: *written, consumed: written - messages, is_offline };
         ((group.clone(), topic.clone()), sample)
     };
@@ -74,7 +75,7 @@ pub(super) fn sample(broker: &Broker, at_ms: i64) -> BTreeMap<String, u32> {
     };
     let topics = broker.queues.local_topics("").into_iter().filter(|it| !light_queue::is_light(it));
     let flows = all.iter().map(flow).chain(topics.take(MOST).map(of_topic)).collect();
-    broker.statistics.flows.lock().add(flows);
+    broker.replica.statistics.flows.lock().add(flows);
     let mut groups = BTreeMap::new();
     for lag in all.into_iter().filter(|lag| lag.age_ms >= 1000) {
         let seconds: &mut u32 = groups.entry(lag.group).or_default();

@@ -1,8 +1,8 @@
 //! The metrics of requests, and the registry that also has those of messages.
 
 use crate::forward::metrics::ForwardMetrics;
-use messaging::config::Config;
-use messaging::counters::millis;
+use config::Config;
+use config::counters::millis;
 use node::metrics::{Latencies, Registry, as_micros, micros};
 use parking_lot::RwLock;
 use prometheus_client::metrics::histogram::Histogram;

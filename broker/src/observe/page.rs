@@ -2,11 +2,11 @@
 
 use super::lag;
 use crate::server::Server;
-use catalog::Catalog;
-use catalog::table_sizes;
+use catalog::{Catalog, table_sizes};
+use config::counters::labels;
+use config::disk_space;
 use ha::Role;
-use messaging::counters::labels;
-use messaging::{Broker, disk_space};
+use messaging::Broker;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};
 use node::shared_page::Headers;
@@ -29,10 +29,10 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
     topics(&mut gauges, server);
     let settings = broker.catalog.settings();
     let ((producers, consumers), conflicts) = {
-        let clients = broker.clients.lock();
+        let clients = broker.groups.clients();
         (clients.count(), clients.conflicts())
     };
-    gauges.one("rocketmq_broker_permission", "2 write, 4 read", f64::from(broker.live().broker_permission));
+    gauges.one("rocketmq_broker_permission", "2 write, 4 read", f64::from(broker.replica.live().broker_permission));
     gauges.one("rocketmq_topic_number", "Topics", settings.topics.count() as f64);
     gauges.one("rocketmq_consumer_group_number", "Consumer groups", settings.groups.count() as f64);
     gauges.one("rocketmq_producer_connections", "Producers connected", producers as f64);
@@ -46,14 +46,14 @@ pub(crate) fn answer(server: &Server) -> (Headers, String) {
         "Messages of a delay level that are not delivered yet",
         waiting(broker),
     );
-    let open = broker.own_mastership().map(|it| it.transactions.open_by_topic()).unwrap_or_default();
+    let open = if broker.config.is_fixed_slave() { Vec::new() } else { broker.transactions.open_by_topic() };
     let open = open.into_iter().map(|(topic, count)| (labels(&topic), count as f64));
     gauges.many("rocketmq_half_messages", "Transactional messages neither committed nor rolled back", open);
-    let timers = if broker.is_master() { timers(&broker.catalog) } else { Vec::new() };
+    let timers = if broker.replica.is_master() { timers(&broker.catalog) } else { Vec::new() };
     gauges.many("rocketmq_timing_messages", "Messages that are to be delivered at a later time", timers);
-    gauges.one("baton_held_pulls", "Pulls that wait for a message", broker.long_polling.count() as f64);
-    gauges.one("baton_held_pops", "Pops that wait for a message", broker.held_pops.waiting.count_all() as f64);
-    let in_flight = broker.pops().map(|it| it.in_flight()).unwrap_or_default();
+    gauges.one("baton_held_pulls", "Pulls that wait for a message", broker.groups.long_polling().count() as f64);
+    gauges.one("baton_held_pops", "Pops that wait for a message", broker.pops.count_all_waiting() as f64);
+    let in_flight = broker.pops.in_flight();
     let in_flight = in_flight.into_iter().take(MOST_IN_FLIGHT_SAMPLES).map(|(topic, group, count)| {
         let group = [("consumer_group", group.to_string())];
         (labels(&topic).into_iter().chain(group).collect(), count as f64)
@@ -83,7 +83,7 @@ fn waiting(broker: &Broker) -> Vec<(Labels, f64)> {
         let left = end - broker.catalog.delay_offset(level);
         Some((vec![("level", level.to_string())], left.max(0) as f64))
     };
-    (1..=broker.delay_levels.max()).filter_map(of).collect()
+    (1..=broker.replica.delay_levels.max()).filter_map(of).collect()
 }
 
 /// The number of waiting timers for each topic.
@@ -148,7 +148,7 @@ fn storage(gauges: &mut Gauges, broker: &Broker) {
     gauges.many("baton_damaged_places", "Places where the disk has lost or changed the commit log", places);
     let used = disk_space::fullest(&broker.config).0.used_ratio();
     gauges.one("baton_disk_used_ratio", "Of the store's fullest disk", used);
-    let lagging = broker.lagging_groups.load();
+    let lagging = broker.replica.disk_use.lagging_groups.load();
     let held = lagging.iter().map(|it| {
         (labels(&it.topic).into_iter().chain([("consumer_group", it.group.clone())]).collect(), it.bytes as f64)
     });

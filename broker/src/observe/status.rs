@@ -7,8 +7,8 @@ use axum::extract::{RawQuery, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
+use config::disk_space;
 use ha::{HaStatus, Role, SlaveStatus};
-use messaging::disk_space;
 use node::shared_page::SharedPage;
 use node::task;
 use proto::BrokerId;
@@ -62,22 +62,22 @@ fn status(server: &Server) -> serde_json::Value {
     let store = &broker.store;
     let (name, master) = match &role.role {
         Role::Unassigned => ("unassigned", None),
-        Role::Master => ("master", Some(broker.address.clone())),
+        Role::Master => ("master", Some(broker.replica.address.clone())),
         Role::Slave { master } => ("slave", Some(master.address.clone())),
     };
     let replication = broker.replication.status();
     let settings = broker.catalog.settings();
     let ((producers, consumers), consumer_conflicts) = {
-        let clients = broker.clients.lock();
+        let clients = broker.groups.clients();
         (clients.count(), clients.conflicts())
     };
     let nameservers = server.namesrv_addr.borrow().clone().unwrap_or_default();
-    let by_network = broker.live().address_by_network(broker.store_host.port()).unwrap_or_default();
+    let by_network = broker.replica.live().address_by_network(broker.replica.store_host.port()).unwrap_or_default();
     serde_json::json!({
         "cluster": broker.config.broker_cluster_name,
         "brokerName": broker.config.broker_name,
         "brokerId": role.broker_id,
-        "address": broker.address,
+        "address": broker.replica.address,
         "haAddress": broker.replication.ha_address(),
         "version": proto::VERSION_NAME,
         "build": proto::release::Release::own().build,
@@ -91,7 +91,7 @@ fn status(server: &Server) -> serde_json::Value {
         "master": master,
         "masterEpoch": role.master_epoch,
         // Wall clock of when this master opened its writes.
-        "promotedMs": broker.promoted_ms(),
+        "promotedMs": broker.replica.promoted_ms(),
         "syncStateSet": role.sync_state_set,
         "syncStateSetEpoch": role.sync_state_set_epoch,
         "durability": broker.config.durability_in_words(),
@@ -113,12 +113,12 @@ fn status(server: &Server) -> serde_json::Value {
         // Consumer groups that are deployed wrongly.
         "consumerConflicts": consumer_conflicts,
         // Groups whose unread messages keep files of the log, or soon will.
-        "laggingGroups": **broker.lagging_groups.load(),
+        "laggingGroups": **broker.replica.disk_use.lagging_groups.load(),
         // Messages that groups were moved past in the last day, although nobody has asked for it.
-        "skips": broker.recent_skips(),
-        "heldPulls": broker.long_polling.count(),
-        "putMessages": broker.statistics.all_sent.messages(),
-        "putTps": broker.statistics.rates(node::clock::monotonic_ms()).put[0],
-        "gotMessages": broker.statistics.all_fetched.messages(),
+        "skips": broker.groups.recent_skips(),
+        "heldPulls": broker.groups.long_polling().count(),
+        "putMessages": broker.replica.statistics.all_sent.messages(),
+        "putTps": broker.replica.statistics.rates(node::clock::monotonic_ms()).put[0],
+        "gotMessages": broker.replica.statistics.all_fetched.messages(),
     })
 }

@@ -8,7 +8,7 @@ pub(crate) mod record;
 
 use super::lag;
 use crate::server::Server;
-use messaging::disk_space;
+use config::disk_space;
 use node::clock::wall_ms;
 use proto::body::{TREND_PERIOD_MS, TrendSample};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ struct Reading {
 
 impl Reading {
     fn of(Server { broker, .. }: &Server) -> Reading {
-        let (stored, fetched) = (broker.store.dispatched_records(), broker.statistics.all_fetched.messages());
+        let (stored, fetched) = (broker.store.dispatched_records(), broker.replica.statistics.all_fetched.messages());
         Reading { at: Instant::now(), stored, fetched }
     }
 }
@@ -45,7 +45,7 @@ async fn sample(server: Arc<Server>) {
         let per_second = |count: u64| (count as f32 / (reading.at - last.at).as_secs_f32() * 10.0).round() / 10.0;
         let mut sample = TrendSample {
             at_ms,
-            is_master: server.broker.is_master(),
+            is_master: server.broker.replica.is_master(),
             stored_per_second: per_second(reading.stored - last.stored),
             fetched_per_second: per_second(reading.fetched - last.fetched),
             send_p99_ms: server.trends.send_latencies.take_p99().map(|p99| p99.as_micros() as f32 / 1000.0),

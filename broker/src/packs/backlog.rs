@@ -7,8 +7,8 @@ use super::copies::ROUND_MS;
 use super::integrity::is_complete_in_archive;
 use super::shelves::Copy;
 use catalog::Pack;
-use messaging::consume::UnreadMessages;
-use messaging::{Broker, disk_space};
+use config::disk_space;
+use messaging::{Broker, UnreadMessages};
 use node::clock::monotonic_ms;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,14 +27,14 @@ impl Keeper {
         if now < self.backlog_due && kept.iter().all(|pack| shelves.copy_of(pack).is_some()) {
             return Ok(());
         }
-        self.backlog_due = now + broker.live().clean_resource_interval;
+        self.backlog_due = now + broker.replica.live().clean_resource_interval;
         let listed: BTreeSet<_> = table.all().filter(|pack| !pack.is_dropped()).map(|pack| pack.name()).collect();
         shelves.copies.lock().retain(|name, copy| *copy != Copy::Released || listed.contains(name));
         if kept.is_empty() {
             return Ok(());
         }
         let lacks_room =
-            shelves.is_simulated() || disk_space::space(&broker.config.root()).is_nearly_full(&broker.live());
+            shelves.is_simulated() || disk_space::space(&broker.config.root()).is_nearly_full(&broker.replica.live());
         let (unread, read) = node::task::blocking(move || split_unread(&broker, kept)).await?;
         let (whole, absent) = unread.into_iter().partition::<Vec<_>, _>(|it| shelves.copy_of(it) == Some(Copy::Whole));
         let evicted = absent.into_iter().chain(whole.into_iter().rev().take(MAX_EVICTIONS));

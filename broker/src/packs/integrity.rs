@@ -116,7 +116,7 @@ impl Keeper {
                 uploaded.with_context(|| format!("the archive lacks a pack of {}", pack.topic))?;
             }
         }
-        self.archive_due = monotonic_ms() + LISTING_INTERVALS * server.broker.live().clean_resource_interval;
+        self.archive_due = monotonic_ms() + LISTING_INTERVALS * server.broker.replica.live().clean_resource_interval;
         Ok(())
     }
 }

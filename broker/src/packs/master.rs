@@ -6,16 +6,16 @@ use crate::disk::store_format;
 use anyhow::{Context, anyhow, ensure};
 use catalog::attributes::HOUR_MS;
 use catalog::{Pack, PackState};
+use config::disk_space;
 use futures_util::FutureExt;
-use messaging::consume::UnreadMessages;
 use messaging::packs::listing;
-use messaging::{Broker, Mastership, disk_space};
+use messaging::{Broker, UnreadMessages};
 use node::clock::{monotonic_ms, wall_ms};
 use node::task;
 use proto::Offset;
 use proto::release::PACK_FORMAT;
 use queues::pack_format::INDEX;
-use queues::{PackSource, cut, is_packable};
+use queues::{Mastership, PackSource, cut, is_packable};
 use std::sync::Arc;
 use store::AgeOf;
 
@@ -34,7 +34,7 @@ impl Keeper {
         if now < self.due || (!broker.uses_packs() && self.secured.0.is_empty()) {
             return Ok(false);
         }
-        self.due = now + broker.live().clean_resource_interval;
+        self.due = now + broker.replica.live().clean_resource_interval;
         // By a wrong clock each `reserve.time` may be over.
         let is_doubtful = self.clock.is_doubtful(now as i64, now_ms);
         let dropped = if is_doubtful { Ok(()) } else { drop_unneeded(&broker, mastership, now_ms).await };
@@ -72,7 +72,7 @@ impl Keeper {
                 pack.history = shelf.history().map(str::to_owned);
                 self.note_folder(&pack);
                 pack.bytes = writer::from_log(&broker.store, &shelf, &pack).await?;
-                broker.metrics.pack_written_bytes.inc_by(pack.bytes);
+                broker.replica.metrics.pack_written_bytes.inc_by(pack.bytes);
                 if pack.history.is_none() {
                     shelves.copies.lock().insert(pack.name(), Copy::Whole);
                 }
@@ -172,7 +172,7 @@ async fn drop_unneeded(broker: &Arc<Broker>, mastership: &Mastership, now_ms: i6
 
 /// The oldest pack on a disk that is almost full, if the operator accepts its loss.
 fn given_up(broker: &Broker) -> Option<Arc<Pack>> {
-    let config = broker.live();
+    let config = broker.replica.live();
     if !config.clean_file_forcibly_enable || !disk_space::space(&config.root()).is_almost_full(&config) {
         return None;
     }

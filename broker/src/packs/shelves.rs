@@ -3,9 +3,9 @@
 use crate::backup;
 use archive::{ArchiveError, Bucket, History, Shelf};
 use catalog::Pack;
+use config::Config;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use messaging::config::Config;
 use parking_lot::Mutex;
 use queues::PackSource;
 use std::collections::BTreeMap;

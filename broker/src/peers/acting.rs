@@ -27,7 +27,7 @@ pub async fn run(server: Arc<Server>, stop: CancellationToken) {
     }
     let (mut role, mut reaches_master) = (broker.role.clone(), server.forward.watch_reach());
     loop {
-        let (acted, acts) = (broker.mastership().is_some(), broker.should_act_for_master());
+        let (acted, acts) = (broker.replica.mastership().is_some(), broker.replica.should_act_for_master());
         broker.act_for_master(acts);
         if acts && !acted {
             begin(broker);
@@ -52,7 +52,7 @@ fn begin(broker: &Broker) {
         false => "messages that are due wait for it; `enableRemoteEscape=true` passes them on to other masters",
     };
     tracing::warn!(advice, "the master is away: this slave serves its consumers");
-    if let Some(mastership) = broker.mastership() {
-        broker.load_pops(&mastership);
+    if let Some(mastership) = broker.replica.mastership() {
+        broker.pops.load_pops(&mastership);
     }
 }

@@ -48,8 +48,10 @@ pub(crate) async fn run(server: Arc<Server>, client: Client, stop: CancellationT
     if !broker.config.has_controllers() {
         return;
     }
-    let second = broker.config.address_on_ha_host(broker.store_host.port()).filter(|it| *it != broker.address);
-    let addresses = [(CLIENTS_KEY, broker.address.clone())].into_iter().chain(second.map(|it| ("brokerIP2", it)));
+    let second =
+        broker.config.address_on_ha_host(broker.replica.store_host.port()).filter(|it| *it != broker.replica.address);
+    let addresses =
+        [(CLIENTS_KEY, broker.replica.address.clone())].into_iter().chain(second.map(|it| ("brokerIP2", it)));
     let wrong = Mutex::default();
     let checks = addresses.map(|(key, address)| check(&server, &client, key, address, &wrong));
     stop.run_until_cancelled(join_all(checks)).await;
@@ -88,7 +90,7 @@ fn report(server: &Server, wrong: &BTreeSet<Key>) {
     server.broker.replication.report_wrong_address(!wrong.is_empty());
     let is_taken = wrong.contains(CLIENTS_KEY);
     if server.presence.is_address_taken.swap(is_taken, Ordering::Relaxed) != is_taken {
-        server.broker.register_soon();
+        server.broker.topics.register_soon();
     }
 }
 
@@ -110,7 +112,7 @@ async fn responder(broker: &Broker, client: &Client, address: &str) -> Responder
     };
     let figures: KvTable = proto::json::from_slice(&answer.body).unwrap_or_default();
     match figures.table.get("bootTimestamp") {
-        Some(started) if *started == broker.statistics.boot_timestamp.to_string() => Responder::ThisProcess,
+        Some(started) if *started == broker.replica.statistics.boot_timestamp.to_string() => Responder::ThisProcess,
         Some(_) => Responder::OtherBroker,
         None if is_refusal(answer.code, answer.remark.as_deref().unwrap_or_default()) => Responder::Refusing,
         None => Responder::Unknown,

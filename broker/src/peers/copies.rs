@@ -1,8 +1,8 @@
 //! Whether other replicas have a copy of the log, or may come back with one.
 
+use config::Config;
 use ha::{FixedRole, RoleState};
 use messaging::Broker;
-use messaging::config::Config;
 use node::clock::monotonic_ms;
 use parking_lot::Mutex;
 use proto::{BrokerId, Millis};

@@ -1,12 +1,10 @@
-//! Reaches the master and other broker sets for [`messaging`]. In RocketMQ the `EscapeBridge` sends messages to them.
+//! Reaches the master and other broker sets for the broker's features. In RocketMQ the `EscapeBridge` sends messages to them.
 
 use super::topology::{BrokerSet, Topology};
 use crate::forward::held::Forward;
 use crate::wire::{BROKER_SET, FROM_PULL};
+use config::Config;
 use futures_util::future::BoxFuture;
-use messaging::config::Config;
-use messaging::consume::Commit;
-use messaging::{Broker, Peers};
 use node::remoting::Client;
 use proto::code::{request, response};
 use proto::header::{SendMessageRequest, UpdateConsumerOffsetRequest};
@@ -15,6 +13,7 @@ use proto::pop::popped_topic;
 use proto::properties;
 use proto::remoting::Frame;
 use proto::topic::{AUTO_CREATE_TOPIC_KEY_TOPIC, DLQ_PREFIX};
+use queues::{Commit, Peers, Replica};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -37,29 +36,29 @@ impl Peers for OtherBrokers {
         self.forward.reaches_master()
     }
 
-    fn commit(&self, config: &Config, Commit { group, topic, queue_id, offset: commit_offset }: Commit<'_>) {
+    fn commit(&self, replica: &Replica, Commit { group, topic, queue_id, offset: commit_offset }: Commit<'_>) {
         let progress =
             UpdateConsumerOffsetRequest { consumer_group: group.into(), topic: topic.into(), queue_id, commit_offset };
         let commit = Frame::request(request::UPDATE_CONSUMER_OFFSET).with_header(&progress);
-        self.forward.tell_master(commit.with_ext(FROM_PULL, true).with_ext(BROKER_SET, &config.broker_name));
+        self.forward.tell_master(commit.with_ext(FROM_PULL, true).with_ext(BROKER_SET, &replica.config.broker_name));
     }
 
-    fn has_undeclared_sets<'a>(&'a self, broker: &'a Broker, topic: &'a str) -> BoxFuture<'a, bool> {
+    fn has_undeclared_sets<'a>(&'a self, replica: &'a Replica, topic: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let sets = self.topology.newest_sets(broker, topic).await;
-            let declaration = &broker.catalog.settings().declaration;
+            let sets = self.topology.newest_sets(replica, topic).await;
+            let declaration = &replica.catalog.settings().declaration;
             let is_undeclared =
-                |set: &BrokerSet| set.name != broker.config.broker_name && !declaration.has_joined(&set.name);
+                |set: &BrokerSet| set.name != replica.config.broker_name && !declaration.has_joined(&set.name);
             match sets {
                 Ok(sets) if sets.iter().any(is_undeclared) => true,
-                _ if !self.topology.away_sets(broker, topic).is_empty() => true,
-                _ => !broker.has_declaration() && !self.topology.is_answered(topic),
+                _ if !self.topology.away_sets(replica, topic).is_empty() => true,
+                _ => !replica.has_declaration() && !self.topology.is_answered(topic),
             }
         })
     }
 
-    fn send(&self, broker: &Broker, message: Message, popped_by: Option<&str>) -> Result<(), String> {
-        let sending = self.send_to_any(broker, message, popped_by);
+    fn send(&self, replica: &Replica, message: Message, popped_by: Option<&str>) -> Result<(), String> {
+        let sending = self.send_to_any(replica, message, popped_by);
         tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(sending))
     }
 }
@@ -69,10 +68,10 @@ impl OtherBrokers {
         OtherBrokers { client, topology, forward, turn: AtomicUsize::new(0) }
     }
 
-    async fn send_to_any(&self, broker: &Broker, message: Message, popped_by: Option<&str>) -> Result<(), String> {
-        let config = &broker.config;
+    async fn send_to_any(&self, replica: &Replica, message: Message, popped_by: Option<&str>) -> Result<(), String> {
+        let config = &replica.config;
         let topic = needed_topic(config, &message, popped_by);
-        let sets = self.topology.sets(broker, topic).await.unwrap_or_default();
+        let sets = self.topology.sets(replica, topic).await.unwrap_or_default();
         let others = sets.iter().filter(|set| set.name != config.broker_name && set.write_queues > 0);
         let masters: Vec<&String> = others.flat_map(|set| &set.master).collect();
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);

@@ -22,13 +22,14 @@ pub async fn run(server: Arc<Server>, stop: CancellationToken) {
 }
 
 async fn note_registered(Server { broker, topology, .. }: &Server) {
-    if !broker.is_master() {
+    if !broker.replica.is_master() {
         return;
     }
-    let mut sets = topology.registered_sets(&broker.live().nameservers(), &broker.config.broker_cluster_name).await;
+    let mut sets =
+        topology.registered_sets(&broker.replica.live().nameservers(), &broker.config.broker_cluster_name).await;
     let known = broker.catalog.settings().topics.other_sets().clone();
     sets.retain(|set| *set != broker.config.broker_name && !known.contains_key(set));
     let changes = sets.into_iter().map(|set| Change::PutOtherSet(set, SetState::Serving)).collect();
     // After a failure the next round tries again.
-    let _is_changed = broker.change_locally(changes).await;
+    let _is_changed = broker.topics.change_locally(changes).await;
 }

@@ -12,9 +12,9 @@ mod requests;
 mod triggers;
 
 use crate::server::Server;
+use config::Config;
 use ha::Role;
 use messaging::Broker;
-use messaging::config::Config;
 use node::remoting::{CallError, Client, ClientConnection};
 use proto::MASTER_ID;
 use proto::body::SetState;
@@ -77,12 +77,12 @@ pub async fn run(
     };
     let mut followed = BTreeMap::<String, CancellationToken>::new();
     loop {
-        let names = server.broker.live().nameservers();
+        let names = server.broker.replica.live().nameservers();
         for (_, stop) in followed.extract_if(.., |name, _| !names.contains(name)) {
             stop.cancel();
             // Another name may stand for the same nameserver, so register again after this one has unregistered.
             tasks.join_next().await;
-            server.broker.register_soon();
+            server.broker.topics.register_soon();
         }
         for name in names {
             followed.entry(name.clone()).or_insert_with(|| {
@@ -94,7 +94,7 @@ pub async fn run(
         let Some(Ok(())) = stop.run_until_cancelled(namesrv_addr.changed()).await else { break };
         let _turn = server.configuring.lock().await;
         let namesrv_addr = namesrv_addr.borrow_and_update().clone();
-        server.broker.set_live(Config { namesrv_addr, ..Config::clone(&server.broker.live()) });
+        server.broker.replica.set_live(Config { namesrv_addr, ..Config::clone(&server.broker.replica.live()) });
     }
     while tasks.join_next().await.is_some() {}
 }
@@ -214,7 +214,7 @@ async fn keep_alive(broker: Arc<Broker>, client: Client, nameserver: String, sto
     }
     let header = BrokerHeartbeatRequest {
         cluster_name: broker.config.broker_cluster_name.clone(),
-        broker_addr: broker.address.clone(),
+        broker_addr: broker.replica.address.clone(),
         broker_name: broker.config.broker_name.clone(),
         ..Default::default()
     };
@@ -272,7 +272,7 @@ fn registration(server: &Server) -> Option<Requests> {
         match role.role {
             Role::Unassigned => return None,
             // It may lack users, and have topics that were deleted while it was down.
-            Role::Master if broker.has_declaration() && !broker.catalog.is_current() => return None,
+            Role::Master if broker.replica.has_declaration() && !broker.catalog.is_current() => return None,
             Role::Master => MASTER_ID,
             // A nameserver lists an address once. It would drop the owner of this one, which may be the master.
             Role::Slave { .. } if server.presence.is_address_taken.load(Ordering::Relaxed) => return None,
@@ -283,7 +283,7 @@ fn registration(server: &Server) -> Option<Requests> {
     let header = RegisterBrokerRequest {
         cluster_name: config.broker_cluster_name.clone(),
         broker_name: config.broker_name.clone(),
-        broker_addr: broker.address.clone(),
+        broker_addr: broker.replica.address.clone(),
         broker_id: id,
         ha_server_addr: Some(broker.replication.ha_address().to_owned()),
         heartbeat_timeout_millis: config.acting_master_enabled().then_some(SILENCE_MS),
@@ -293,7 +293,7 @@ fn registration(server: &Server) -> Option<Requests> {
         zone_name: config.broker_zone.clone(),
     };
     let settings = broker.catalog.settings();
-    let (mut topics, mut broker_permission) = (settings.topics.configs(), broker.live().broker_permission);
+    let (mut topics, mut broker_permission) = (settings.topics.configs(), broker.replica.live().broker_permission);
     if settings.declaration.state(&config.broker_name) >= Some(SetState::Retiring) {
         broker_permission &= !perm::WRITE;
     }
@@ -308,7 +308,7 @@ fn registration(server: &Server) -> Option<Requests> {
 
 /// Adds the addresses for clients in other networks to a registration.
 fn with_addresses(broker: &Broker, command: Frame) -> Frame {
-    match broker.live().address_by_network(broker.store_host.port()) {
+    match broker.replica.live().address_by_network(broker.replica.store_host.port()) {
         Ok(it) if !it.is_empty() => command.with_ext(ADDRESS_BY_NETWORK, it),
         // A broker with a wrong entry does not start.
         _ => command,
@@ -319,8 +319,8 @@ async fn unregister(broker: &Broker, client: &Client, nameserver: &str) {
     let header = UnregisterBrokerRequest {
         cluster_name: broker.config.broker_cluster_name.clone(),
         broker_name: broker.config.broker_name.clone(),
-        broker_addr: broker.address.clone(),
-        broker_id: broker.public_id(),
+        broker_addr: broker.replica.address.clone(),
+        broker_id: broker.replica.public_id(),
     };
     let command = Frame::request(request::UNREGISTER_BROKER).with_header(&header);
     if let Err(error) = client.call(nameserver, command, UNREGISTER_TIMEOUT).await {

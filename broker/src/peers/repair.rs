@@ -152,7 +152,7 @@ async fn ask_all(server: &Arc<Server>, client: &Client, others: &OtherReplicas, 
 /// Whether no other replica can take over from this one. A slave waits for its master instead: a filler in its log
 /// would hide a message that the master has.
 fn is_fixed_master(broker: &Broker) -> bool {
-    !broker.config.has_controllers() && broker.is_master()
+    !broker.config.has_controllers() && broker.replica.is_master()
 }
 
 /// Whether this replica may soon have again what its disk cannot read at present. Until then another one must not take

@@ -358,12 +358,12 @@ async fn apply(
     let removed_topics = broker.catalog.apply(epoch, settings, updates).await?;
     if is_reset {
         // Consumers may read from this replica.
-        broker.long_polling.wake_all();
+        broker.groups.long_polling().wake_all();
     }
     if topics_changed {
-        broker.register_topics();
+        broker.topics.register_topics();
     }
-    removed_topics.iter().for_each(|it| messaging::settings::forget_deleted(broker, it));
+    removed_topics.iter().for_each(|it| messaging::forget_deleted(broker, it));
     Ok(removed_topics)
 }
 

@@ -13,12 +13,12 @@ use super::nameservers::Nameservers;
 use away::Presence;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
-use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::remoting::Client;
 use parking_lot::Mutex;
 use proto::Millis;
 use proto::body::{DataVersion, SetState};
+use queues::Replica;
 use sets::Replicas;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,28 +64,28 @@ impl Topology {
         Arc::new(Topology { nameservers: Nameservers::new(client), routes, questions, replicas })
     }
 
-    pub async fn sets(self: &Arc<Self>, broker: &Broker, topic: &str) -> Result<Sets, NoSets> {
-        let Some((sets, age, is_answered)) = self.known(broker, topic) else {
-            return self.newest_sets(broker, topic).await;
+    pub async fn sets(self: &Arc<Self>, replica: &Replica, topic: &str) -> Result<Sets, NoSets> {
+        let Some((sets, age, is_answered)) = self.known(replica, topic) else {
+            return self.newest_sets(replica, topic).await;
         };
         if age >= OUTDATED && is_answered {
-            return self.newest_sets(broker, topic).await;
+            return self.newest_sets(replica, topic).await;
         }
         if age >= if sets.iter().all(|set| set.master.is_some()) { FRESH } else { FRESH_IF_LACKING } {
-            drop(self.ask(broker, topic));
+            drop(self.ask(replica, topic));
         }
         Ok(sets)
     }
 
     /// For a client's route, which it keeps for half a minute.
-    pub async fn newest_sets(self: &Arc<Self>, broker: &Broker, topic: &str) -> Result<Sets, NoSets> {
-        let question = self.ask(broker, topic);
-        let is_answered = match self.known(broker, topic) {
+    pub async fn newest_sets(self: &Arc<Self>, replica: &Replica, topic: &str) -> Result<Sets, NoSets> {
+        let question = self.ask(replica, topic);
+        let is_answered = match self.known(replica, topic) {
             Some(_) => tokio::time::timeout(LONGEST_WAIT, question).await.unwrap_or(false),
             None => question.await,
         };
         let missing = if is_answered { NoSets::TopicMissing } else { NoSets::NoNameserver };
-        self.known(broker, topic).map(|(sets, ..)| sets).ok_or(missing)
+        self.known(replica, topic).map(|(sets, ..)| sets).ok_or(missing)
     }
 
     /// Whether a nameserver has answered the last question for this topic.
@@ -94,8 +94,8 @@ impl Topology {
     }
 
     /// The sets with fixed roles that are down, and may have a topic. Ask [`Topology::sets`] first.
-    pub fn away_sets(&self, broker: &Broker, topic: &str) -> AwaySets {
-        let known = other_sets(broker);
+    pub fn away_sets(&self, replica: &Replica, topic: &str) -> AwaySets {
+        let known = other_sets(replica);
         if known.is_empty() {
             return AwaySets::new();
         }
@@ -118,13 +118,13 @@ impl Topology {
     }
 
     /// The sets of a topic that has some, the age of their route, and whether the last question was answered.
-    fn known(&self, broker: &Broker, topic: &str) -> Option<(Sets, Millis, bool)> {
-        let settings = broker.catalog.settings();
+    fn known(&self, replica: &Replica, topic: &str) -> Option<(Sets, Millis, bool)> {
+        let settings = replica.catalog.settings();
         let versions = [settings.declaration.version, settings.topics.version];
         let mut routes = self.routes.lock();
         let route = routes.get_mut(topic)?;
         if route.sets.as_ref().is_none_or(|(_, made_from)| *made_from != versions) {
-            let own = sets::own(broker, &settings, topic);
+            let own = sets::own(replica, &settings, topic);
             let sets = sets::of_topic(&settings.declaration, topic, &route.routed, own, &self.replicas.lock());
             route.sets = Some((sets, versions));
         }
@@ -133,13 +133,13 @@ impl Topology {
     }
 
     /// Asks the nameservers unless that is under way. It goes on if nobody waits. Returns whether one has answered.
-    fn ask(self: &Arc<Self>, broker: &Broker, topic: &str) -> Shared<BoxFuture<'static, bool>> {
+    fn ask(self: &Arc<Self>, replica: &Replica, topic: &str) -> Shared<BoxFuture<'static, bool>> {
         let mut questions = self.questions.lock();
         if let Some(under_way) = questions.get(topic) {
             return under_way.clone();
         }
-        let (topology, name, nameservers) = (self.clone(), topic.to_owned(), broker.live().nameservers());
-        let (known, cluster) = (other_sets(broker), broker.config.broker_cluster_name.clone());
+        let (topology, name, nameservers) = (self.clone(), topic.to_owned(), replica.live().nameservers());
+        let (known, cluster) = (other_sets(replica), replica.config.broker_cluster_name.clone());
         let task = node::task::spawn(async move {
             let route = async || {
                 let answer = topology.nameservers.route(&nameservers, &name).await.ok()?;
@@ -184,8 +184,8 @@ impl Topology {
 }
 
 /// The other sets with fixed roles that are not retired.
-fn other_sets(broker: &Broker) -> BTreeSet<String> {
-    let settings = broker.catalog.settings();
+fn other_sets(replica: &Replica) -> BTreeSet<String> {
+    let settings = replica.catalog.settings();
     let known = settings.topics.other_sets().iter().filter(|(_, state)| **state != SetState::Retired);
-    if broker.config.has_controllers() { BTreeSet::new() } else { known.map(|(set, _)| set.clone()).collect() }
+    if replica.config.has_controllers() { BTreeSet::new() } else { known.map(|(set, _)| set.clone()).collect() }
 }

@@ -8,9 +8,9 @@ use super::Rpc;
 use super::requests::{Handler, RequestRow};
 use crate::forward::is_repeated_send;
 use crate::wire::{no_namespaces, refuse, send, success};
-use messaging::produce::Attempt;
 use node::audit::Admission;
 use node::remoting::Connection;
+use produce::Attempt;
 use proto::acl::ACCESS_KEY;
 use proto::code::{request, response};
 use proto::remoting::Frame;
@@ -64,6 +64,7 @@ impl Rpc {
             let broker = &self.server.broker;
             let attempt = if is_repeated_send(command) { Attempt::Repeat } else { Attempt::First };
             broker
+                .sends
                 .check_user_limits(user, attempt, || send::size(command))
                 .map_err(|why| send::refused(broker, is_repeated_send(command), why))?;
         }

@@ -6,8 +6,9 @@ use crate::access_control::{AccessControl, Accounts};
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, refuse, success};
 use auth::{Edit, PlainAclError};
-use messaging::config::Config;
-use messaging::{Broker, LongWork};
+use config::Config;
+use config::quotas::LongWork;
+use messaging::Broker;
 use node::remoting::Connection;
 use proto::body::DataVersion;
 use proto::code::{request, response};
@@ -70,7 +71,7 @@ fn versions(broker: &Broker, accounts: &Accounts) -> HandledNow {
         version: text(&of_main),
         all_acl_file_version: text(&all),
         broker_name: broker.config.broker_name.clone(),
-        broker_addr: broker.address.clone(),
+        broker_addr: broker.replica.address.clone(),
         cluster_name: broker.config.broker_cluster_name.clone(),
     }))
 }

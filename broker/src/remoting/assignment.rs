@@ -8,8 +8,9 @@ use crate::peers::topology::Sets;
 use crate::server::Server;
 use crate::wire::{Handled, body, json, later, refuse, success};
 use catalog::{Catalog, Change};
-use messaging::consume::{Strategy, to_pop, to_pull};
-use messaging::{Broker, LongWork};
+use config::quotas::LongWork;
+use groups::{Strategy, to_pop, to_pull};
+use messaging::Broker;
 use node::remoting::Connection;
 use proto::body::{
     MessageQueue, MessageQueueAssignment, MessageRequestMode, QueryAssignmentRequest, QueryAssignmentResponse,
@@ -32,7 +33,7 @@ pub(super) fn query(server: &Arc<Server>, connection: &Arc<Connection>, command:
     let request: QueryAssignmentRequest = body(&command)?;
     let (broker, topology, asker) = (server.broker.clone(), server.topology.clone(), asker(connection, &command));
     later(async move {
-        let Ok(all) = topology.sets(&broker, &request.topic).await else {
+        let Ok(all) = topology.sets(&broker.replica, &request.topic).await else {
             return Ok(json(&QueryAssignmentResponse { message_queue_assignments: None }));
         };
         let (working, bytes) = (broker.clone(), list_bytes(&all, &request.topic));
@@ -70,10 +71,10 @@ fn assigned(
 ) -> Option<Vec<MessageQueueAssignment>> {
     let QueryAssignmentRequest { client_id, consumer_group: group, message_model, strategy_name, topic } = request;
     let mode = mode(broker, topic, group);
-    let queues = match message_model == BROADCASTING || !broker.live().server_load_balancer_enable {
+    let queues = match message_model == BROADCASTING || !broker.replica.live().server_load_balancer_enable {
         true => all.iter().cloned().collect(),
         false => {
-            let clients = broker.clients.lock().consumers(group).map(|it| it.ids(asker)).unwrap_or_default();
+            let clients = broker.groups.clients().consumers(group).map(|it| it.ids(asker)).unwrap_or_default();
             let strategy = Strategy::named(strategy_name).filter(|_| !clients.is_empty())?;
             match mode.mode {
                 RequestMode::Pull => to_pull(strategy, all, &clients, client_id),
@@ -93,7 +94,7 @@ fn mode(broker: &Broker, topic: &str, group: &str) -> MessageRequestMode {
     let (mode, pop_share_queue_num) = match topic.starts_with(RETRY_PREFIX) {
         true => (RequestMode::Pull, 0),
         false => {
-            let config = broker.live();
+            let config = broker.replica.live();
             (config.default_message_request_mode, config.default_pop_share_queue_num)
         }
     };

@@ -3,8 +3,8 @@
 
 use crate::wire::{Handled, HandledNow, json, later, refusal, refuse, success};
 use catalog::attributes::{HOUR_MS, reserved_ms};
-use messaging::consume::{is_reader, owed};
-use messaging::{Broker, Mastership};
+use groups::{is_reader, owed};
+use messaging::Broker;
 use proto::body::{Backlog, BacklogKind, BacklogPart};
 use proto::code::response;
 use proto::remoting::Frame;
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
-    let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
+    broker.replica.own_mastership().ok_or_else(|| refusal(broker.replica.not_master()))?;
     let log_end = broker.store.max_offset();
-    let has_read_log = broker.store.dispatched_offset() >= log_end && mastership.transactions.is_complete();
-    let is_complete = broker.serves_pops() && has_read_log;
+    let has_read_log = broker.store.dispatched_offset() >= log_end && broker.transactions.is_loaded();
+    let is_complete = broker.pops.serves_pops() && has_read_log;
     let mut parts = unconsumed(broker);
-    parts.extend(waiting(broker, &mastership));
+    parts.extend(waiting(broker));
     parts.extend(reserved(broker));
     parts.retain(|part| part.messages > 0);
     Ok(json(&Backlog { log_end, is_complete, parts }))
@@ -29,7 +29,7 @@ pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
 pub(super) fn move_dead_letters(broker: &Arc<Broker>, _: &Frame) -> Handled {
     let broker = broker.clone();
     later(async move {
-        let moved = messaging::waiting::send_dead_letters_away(&broker).await;
+        let moved = broker.retries.send_dead_letters_away().await;
         moved.map(|()| success()).map_err(|why| refuse(response::SYSTEM_ERROR, format!("dead letters stay: {why}")))
     })
 }
@@ -42,11 +42,11 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
     let offsets = broker.catalog.read(|progress| progress.offsets().all());
     let mut readers = BTreeMap::<&str, Vec<&str>>::new();
     let settings = broker.catalog.settings().clone();
-    let reads = |group: &str| !is_brokers_group(group) && is_reader(broker, &settings, group);
+    let reads = |group: &str| !is_brokers_group(group) && is_reader(&broker.replica, &settings, group);
     for (topic, group) in offsets.keys().filter_map(|key| split_key(key)).filter(|it| reads(it.1)) {
         readers.entry(topic).or_default().push(group);
     }
-    let owed = owed(broker, &settings);
+    let owed = owed(&broker.groups, &settings);
     owed.keys().for_each(|(topic, group)| readers.entry(topic).or_default().push(group));
     let offsets_of = |group: &str, topic: &str| {
         let declared = owed.get(&(topic.to_owned(), group.to_owned()));
@@ -83,7 +83,8 @@ fn unconsumed(broker: &Broker) -> Vec<BacklogPart> {
 
 /// What topics keep for longer than the log does.
 fn reserved(broker: &Broker) -> Vec<BacklogPart> {
-    let (settings, log_ms) = (broker.catalog.settings().clone(), broker.live().file_reserved_time as i64 * HOUR_MS);
+    let (settings, log_ms) =
+        (broker.catalog.settings().clone(), broker.replica.live().file_reserved_time as i64 * HOUR_MS);
     let topics = settings.topics.iter().filter(|it| reserved_ms(it).is_some_and(|ms| ms > log_ms));
     let of_topic = |topic: &str| {
         let shown = |id| Some(broker.queues.get(topic, id).bounds()?.1 - broker.queues.get(topic, id).first_shown());
@@ -100,7 +101,7 @@ fn is_retried_by_a_group(broker: &Broker, topic: &str) -> bool {
     ends.any(|end| settings.groups.get(&name[..end]).is_some())
 }
 
-fn waiting(broker: &Broker, mastership: &Mastership) -> Vec<BacklogPart> {
+fn waiting(broker: &Broker) -> Vec<BacklogPart> {
     let behind = |topic, queue_id, offset: i64| {
         broker.queues.get(topic, queue_id).bounds().map_or(0, |(first, end)| (end - offset.max(first)).max(0))
     };
@@ -113,7 +114,7 @@ fn waiting(broker: &Broker, mastership: &Mastership) -> Vec<BacklogPart> {
         part(BacklogKind::Timers, "", behind(TIMER_TOPIC, 0, timers.read_to)),
     ];
     parts.extend(timers.waiting.iter().map(|(topic, count)| part(BacklogKind::Timers, topic, *count as i64)));
-    let open = mastership.transactions.open_by_topic();
+    let open = broker.transactions.open_by_topic();
     parts.extend(open.iter().map(|(topic, count)| part(BacklogKind::Transactions, topic, *count as i64)));
     parts
 }

@@ -21,13 +21,13 @@ pub(super) fn scrub(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
 }
 
 pub(super) fn archive_status(broker: &Broker, _: &Frame) -> HandledNow {
-    broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
+    broker.replica.own_mastership().ok_or_else(|| refusal(broker.replica.not_master()))?;
     Ok(json(&backup::status(broker).unwrap_or_default()))
 }
 
 pub(super) fn verify_archive(broker: &Broker, command: &Frame) -> HandledNow {
-    if let Some(mastership) = broker.own_mastership() {
-        backup::begin_verification(&mastership);
+    if let Some(archiving) = broker.archiving.get() {
+        backup::begin_verification(&archiving);
     }
     archive_status(broker, command)
 }

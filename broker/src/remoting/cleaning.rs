@@ -3,7 +3,8 @@
 
 use crate::disk::retention::{self, Cleaning, FreeSpace};
 use crate::wire::{Handled, HandledNow, later, refuse, success};
-use messaging::{Broker, LongWork};
+use config::quotas::LongWork;
+use messaging::Broker;
 use node::clock::wall_ms;
 use proto::code::{request, response};
 use proto::remoting::Frame;
@@ -21,7 +22,7 @@ pub(super) fn clean(broker: &Arc<Broker>, command: &Frame) -> Handled {
 async fn clean_now(broker: Arc<Broker>, code: i32) -> HandledNow {
     let needed_from = retention::needed_by_others(&broker).await;
     let age = if code == request::DELETE_EXPIRED_COMMITLOG { AgeOf::FileUnlessMissing } else { AgeOf::File };
-    let _turn = broker.quotas.long_work[LongWork::Statistics as usize].acquire(None::<std::net::IpAddr>).await;
+    let _turn = broker.replica.quotas.long_work[LongWork::Statistics as usize].acquire(None::<std::net::IpAddr>).await;
     let cleaning = Cleaning { now_ms: wall_ms(), free: FreeSpace::Enough, age, needed_from };
     let files =
         retention::expire(&broker, cleaning).await.map_err(|it| refuse(response::SYSTEM_ERROR, it.to_string()))?;

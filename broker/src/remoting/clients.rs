@@ -6,13 +6,12 @@ mod conflicts;
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
+use catalog::Change;
 use catalog::groups::GroupFact;
-use catalog::{Change, groups, topics};
-use messaging::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
-use messaging::consume::{begin_in_missing_topics, check_expression_type};
-use messaging::filter::{SqlFilter, is_tag};
-use messaging::settings::{check_group_name, may_create};
-use messaging::{Broker, CreationKind};
+use groups::check_expression_type;
+use groups::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
+use groups::filter::{SqlFilter, is_tag};
+use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use node::remoting::{CallError, Connection, Reply};
@@ -29,6 +28,7 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use topics::{CreationKind, check_group_name};
 
 /// How long a consumer may take for its answer, as in RocketMQ. It needs time to dump its threads or to consume a
 /// message.
@@ -66,7 +66,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
     };
     let (mut changed, mut missing, mut conflicts) = (Vec::new(), Vec::new(), Vec::new());
     {
-        let mut clients = broker.clients.lock();
+        let mut clients = broker.groups.clients();
         for consumer in consumers(&data) {
             let Some(creates) = creates(broker, connection, consumer) else {
                 log_unknown_group(broker, connection, &data.client_id, &consumer.group_name);
@@ -98,13 +98,13 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
     let resubscribed: BTreeSet<&String> = changed.iter().collect();
     consumers(&data)
         .filter(|it| resubscribed.contains(&it.group_name))
-        .for_each(|it| begin_in_missing_topics(broker, it));
+        .for_each(|it| broker.groups.begin_in_missing_topics(it));
     ConnectionState::of(connection).heartbeat_received.notify_waiters();
     server.tell_to_rebalance(changed);
     let answer =
         success().with_header(&HeartbeatResponse { is_support_heart_beat_v2: Some(true), is_sub_change: Some(resend) });
     // A slave creates no groups, because it copies its master's settings.
-    if missing.is_empty() || !broker.is_master() {
+    if missing.is_empty() || !broker.replica.is_master() {
         return Ok(Reply::Now(answer));
     }
     let created = create(broker.clone(), missing, answer.clone());
@@ -120,7 +120,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
 }
 
 async fn create(broker: Arc<Broker>, missing: Vec<Change>, answer: Frame) -> Frame {
-    broker.change(missing).await.map_or_else(refusal, |_| answer)
+    broker.topics.change(missing).await.map_or_else(refusal, |_| answer)
 }
 
 /// What a heartbeat says of consumer groups, once for each. All other clients wait while these are registered.
@@ -163,7 +163,7 @@ fn sender(heartbeat: &[u8]) -> (String, String) {
 fn log_unknown_group(broker: &Broker, connection: &Connection, client: &str, group: &str) {
     let advice = "create the group with `mqadmin updateSubGroup`, or set `autoCreateSubscriptionGroup=true`";
     let advice = validate_group(group).map_or("rename it: 120 letters, digits or `%|_-` at most", |_| advice);
-    let is_taken = check_group_name(broker, group).is_err();
+    let is_taken = check_group_name(&broker.replica, group).is_err();
     let advice = if is_taken { "rename it: its retry topic belongs to another group's pops" } else { advice };
     let (peer, group) = (connection.peer, beginning(group));
     REFUSED.log(|suppressed| {
@@ -181,10 +181,10 @@ fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) ->
     let mut changes = Vec::new();
     let retry_queues = match settings.groups.get(name) {
         Some(group) => group.retry_queue_nums,
-        None if broker.live().auto_create_subscription_group && validate_group(name).is_ok() => {
-            check_group_name(broker, name).ok()?;
-            may_create(broker, connection.source.ip(), CreationKind::Group, name).ok()?;
-            let group = groups::auto_created(name);
+        None if broker.replica.live().auto_create_subscription_group && validate_group(name).is_ok() => {
+            check_group_name(&broker.replica, name).ok()?;
+            broker.topics.may_create(connection.source.ip(), CreationKind::Group, name).ok()?;
+            let group = catalog::groups::auto_created(name);
             let queues = group.retry_queue_nums;
             changes.push(Change::CreateGroup(group));
             queues
@@ -197,7 +197,10 @@ fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) ->
             .subscription_data_set
             .iter()
             .any(|it| settings.topics.config(&it.topic).is_some_and(|topic| topic.order));
-        changes.push(Change::CreateTopic(proto::body::TopicConfig { order, ..topics::derived(retry, retry_queues) }));
+        changes.push(Change::CreateTopic(proto::body::TopicConfig {
+            order,
+            ..catalog::topics::derived(retry, retry_queues)
+        }));
     }
     Some(changes)
 }
@@ -205,7 +208,7 @@ fn creates(broker: &Broker, connection: &Connection, consumer: &ConsumerData) ->
 pub(super) fn unregister(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let request: UnregisterClientRequest = header(&command)?;
     let (producer, consumer) = (request.producer_group.as_deref(), request.consumer_group.as_deref());
-    let changed = server.broker.clients.lock().unregister(connection.id, producer, consumer);
+    let changed = server.broker.groups.clients().unregister(connection.id, producer, consumer);
     server.tell_to_rebalance(changed);
     Ok(Reply::Now(success()))
 }
@@ -221,7 +224,7 @@ struct CheckClientRequest {
 pub(super) fn check_config(broker: &Broker, command: &Frame) -> HandledNow {
     let request: CheckClientRequest = body(command)?;
     if let Some(it) = request.subscription_data.filter(|it| !is_tag(Some(&it.expression_type))) {
-        check_expression_type(&broker.live(), &it.expression_type).map_err(refusal)?;
+        check_expression_type(&broker.replica.live(), &it.expression_type).map_err(refusal)?;
         SqlFilter::compile(&it.sub_string)
             .map_err(|error| refuse(response::SUBSCRIPTION_PARSE_FAILED, error.to_string()))?;
     }
@@ -238,7 +241,7 @@ pub(super) fn consumer_list(server: &Arc<Server>, connection: &Arc<Connection>, 
     let request: GetConsumerListByGroupRequest = header(&command)?;
     let asker = asker(connection, &command);
     let ids =
-        server.broker.clients.lock().consumers(&request.consumer_group).map(|it| it.ids(&asker)).unwrap_or_default();
+        server.broker.groups.clients().consumers(&request.consumer_group).map(|it| it.ids(&asker)).unwrap_or_default();
     if ids.is_empty() {
         return Err(refuse(response::SYSTEM_ERROR, format!("no consumer for this group, {}", request.consumer_group)));
     }

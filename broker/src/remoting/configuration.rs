@@ -3,9 +3,9 @@
 use super::work::detached;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, refuse, success};
-use catalog::{Change, topics};
+use catalog::Change;
+use config::Config;
 use messaging::Broker;
-use messaging::config::Config;
 use node::clock::wall_ms;
 use node::properties::{NotChanged, Origin, saved_for_restart, write_settings};
 use node::remoting::Connection;
@@ -16,9 +16,12 @@ use proto::remoting::Frame;
 use std::sync::Arc;
 
 pub(super) fn get(broker: &Broker) -> HandledNow {
-    let text: String = broker.live().lines().iter().map(|(key, value)| format!("{key}={value}\n")).collect();
-    let version =
-        DataVersion { counter: 0, state_version: 0, timestamp: broker.statistics.boot_timestamp.min(wall_ms()) };
+    let text: String = broker.replica.live().lines().iter().map(|(key, value)| format!("{key}={value}\n")).collect();
+    let version = DataVersion {
+        counter: 0,
+        state_version: 0,
+        timestamp: broker.replica.statistics.boot_timestamp.min(wall_ms()),
+    };
     let version = String::from_utf8_lossy(&proto::json::to_vec(&version)).into_owned();
     Ok(success().with_header(&GetBrokerConfigResponse { version }).with_body(text))
 }
@@ -31,7 +34,7 @@ pub(super) fn update(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) 
 
 async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
     let (broker, _turn) = (&server.broker, server.configuring.lock().await);
-    let old = broker.live().clone();
+    let old = broker.replica.live().clone();
     let (new, mut settings) = old.updated(&String::from_utf8_lossy(&command.body)).map_err(|why| match why {
         NotChanged::BlackListed => refuse(response::NO_PERMISSION, why.to_string()),
         NotChanged::ReadAtStart(_) | NotChanged::Unfit(_) => refuse(response::SYSTEM_ERROR, why.to_string()),
@@ -39,7 +42,7 @@ async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
     settings.iter().for_each(|(key, value)| tracing::info!(key, value, "an operator has changed the configuration"));
     let (file, changes) = (new.file.clone(), follow_up(&new, &settings));
     let is_changed = |note: &String| settings.iter().any(|it| note.contains(&it.0));
-    let mut notes: Vec<_> = messaging::disk_space::capped_levels(&new).filter(is_changed).collect();
+    let mut notes: Vec<_> = config::disk_space::capped_levels(&new).filter(is_changed).collect();
     for (key, _) in settings.iter().filter(|it| new.origins.get(&it.0) == Some(&Origin::CommandLine)) {
         notes.push(format!("remove `{key}` from the broker's command line, which overrides its file at each start"));
     }
@@ -51,11 +54,11 @@ async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
     if settings.iter().any(|it| it.0 == "namesrvAddr") {
         server.namesrv_addr.send_replace(new.namesrv_addr.clone());
     }
-    broker.set_live(new);
+    broker.replica.set_live(new);
     // A slave's registration has its permission too.
-    broker.register_soon();
+    broker.topics.register_soon();
     // The value is in force now. So nothing may keep it from the file, or make the answer say otherwise.
-    if let Err(why) = broker.change_locally(changes).await {
+    if let Err(why) = broker.topics.change_locally(changes).await {
         notes.push(format!("changed, but the routes do not show it yet ({why}); repeat the command"));
     }
     let Some(file) = file.filter(|_| !settings.is_empty()) else {
@@ -84,7 +87,7 @@ fn follow_up(new: &Config, settings: &[(String, String)]) -> Vec<Change> {
     let is_named = |key: &str| settings.iter().any(|it| it.0 == key);
     let mut changes = Vec::new();
     if new.auto_create_topic_enable && is_named("autoCreateTopicEnable") {
-        changes.push(Change::CreateTopic(topics::auto_create_template(new.default_topic_queue_nums)));
+        changes.push(Change::CreateTopic(catalog::topics::auto_create_template(new.default_topic_queue_nums)));
     }
     // Nameservers take a topic's new permission only with a new version of the table.
     if is_named("brokerPermission") {

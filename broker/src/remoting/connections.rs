@@ -16,7 +16,7 @@ pub(super) fn of_consumers(broker: &Broker, command: &Frame) -> HandledNow {
     let group = &request.consumer_group;
     let offline = || refuse(response::CONSUMER_NOT_ONLINE, format!("the consumer group[{group}] not online"));
     // The lock is free again when the answer is encoded.
-    let found = broker.clients.lock().consumer_connection(group);
+    let found = broker.groups.clients().consumer_connection(group);
     found.map(|it| json(&it)).ok_or_else(offline)
 }
 
@@ -24,18 +24,18 @@ pub(super) fn of_producers(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetProducerConnectionListRequest = header(command)?;
     let group = &request.producer_group;
     let unknown = || refuse(response::SYSTEM_ERROR, format!("the producer group[{group}] not exist"));
-    let found = broker.clients.lock().producer_connection(group);
+    let found = broker.groups.clients().producer_connection(group);
     found.map(|it| json(&it)).ok_or_else(unknown)
 }
 
 pub(super) fn all_producers(broker: &Broker) -> HandledNow {
-    if broker.clients.lock().producer_table_bytes() > MAX_FRAME {
+    if broker.groups.clients().producer_table_bytes() > MAX_FRAME {
         let remark = "too many producers for one answer: ask with `mqadmin producerConnection -g GROUP`";
         return Err(refuse(response::SYSTEM_ERROR, remark));
     }
     // Heartbeats are timed on the monotonic clock.
     let since_1970 = wall_ms() - monotonic_ms() as i64;
-    let all = broker.clients.lock().producer_table(since_1970);
+    let all = broker.groups.clients().producer_table(since_1970);
     Ok(json(&all))
 }
 
@@ -47,5 +47,5 @@ pub(super) fn subscription(broker: &Broker, command: &Frame) -> HandledNow {
 }
 
 pub(super) fn subscribed(broker: &Broker, group: &str, topic: &str) -> Option<SubscriptionData> {
-    broker.clients.lock().consumers(group)?.newest_subscription(topic)
+    broker.groups.clients().consumers(group)?.newest_subscription(topic)
 }

@@ -5,11 +5,11 @@ use super::work::declared;
 use crate::wire::{Handled, HandledNow, body, json, refuse, success};
 use catalog::{Change, Settings};
 use messaging::Broker;
-use messaging::settings::Declaring;
 use proto::body::{DeclarationSummary, DeclareSetRequest, SetState};
 use proto::code::response;
 use proto::remoting::Frame;
 use std::sync::Arc;
+use topics::Declaring;
 
 pub(super) fn summary(broker: &Broker, _: &Frame) -> HandledNow {
     let own_users = broker.config.init_users().unwrap_or_default().into_iter().filter_map(|it| it.username).collect();

@@ -5,8 +5,7 @@ use super::work::detached;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, refusal, refuse, success};
 use catalog::declaration::propose::Reach;
-use messaging::Broker;
-use messaging::settings::{self, Deletion, DeletionError};
+use messaging::{Broker, DeletionError};
 use node::remoting::Connection;
 use proto::body::IN_ALL_SETS;
 use proto::code::response;
@@ -14,6 +13,7 @@ use proto::header::{DeleteTopicRequest, DeleteTopicResponse, UndeleteTopicReques
 use proto::remoting::Frame;
 use proto::topic::is_system_topic;
 use std::sync::Arc;
+use topics::Deletion;
 
 /// Most bytes of the name of a topic's folder.
 const LONGEST_NAME: usize = 255;
@@ -40,7 +40,7 @@ pub(super) fn delete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) 
 
 /// Deletes a topic, and the retry topics in which messages of it wait that groups have popped.
 async fn remove(broker: Arc<Broker>, topic: String, reach: Reach) -> HandledNow {
-    let deletion = settings::delete_topic(&broker, topic.clone(), reach).await.map_err(failed)?;
+    let deletion = messaging::delete_topic(&broker, topic.clone(), reach).await.map_err(failed)?;
     let Some(Deletion { unread, kept_until }) = deletion else { return Ok(success()) };
     if unread > 0 && kept_until.is_some() {
         tracing::info!(topic, unread, "deleted a topic with unread messages; `mqadmin undeleteTopic` brings it back");
@@ -53,7 +53,7 @@ pub(super) fn undelete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame
     only_on_master(&server.broker)?;
     let (broker, undoes_earlier) = (server.broker.clone(), earlier == Some(true));
     detached(&server.deletion_tasks, async move {
-        if !settings::undelete_topic(&broker, &topic, undoes_earlier).await.map_err(failed)? {
+        if !messaging::undelete_topic(&broker, &topic, undoes_earlier).await.map_err(failed)? {
             let remark = format!("this broker set keeps no deleted topic {}", proto::printable(&topic));
             return Err(refuse(response::TOPIC_NOT_EXIST, remark));
         }
@@ -61,7 +61,9 @@ pub(super) fn undelete(server: &Arc<Server>, _: &Arc<Connection>, command: Frame
         let queues = broker.queues.ids(&topic).into_iter().filter_map(bounds);
         let messages = queues.map(|(min, end)| end - min).sum();
         let earlier = broker.catalog.settings().topics.deleted().of(&topic).count() as i64;
-        let in_all_sets = Some(!undoes_earlier && broker.declares_deletions() && broker.is_declarable(&topic));
+        let in_all_sets = Some(
+            !undoes_earlier && broker.replica.declares_deletions() && topics::is_declarable(&broker.config, &topic),
+        );
         Ok(success().with_header(&UndeleteTopicResponse { messages, earlier, in_all_sets }))
     })
 }

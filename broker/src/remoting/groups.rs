@@ -13,8 +13,9 @@ use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refus
 use catalog::attributes::check_group;
 use catalog::groups::declared_topics;
 use catalog::{Change, Settings};
-use messaging::settings::{Declaring, check_group_name, existing_group};
-use messaging::{Broker, group_missing};
+use config::error::group_missing;
+use groups::existing_group;
+use messaging::Broker;
 use node::clock::wall_ms;
 use proto::body::{ConsumeStats, OffsetWrapper, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicList};
 use proto::code::response;
@@ -28,6 +29,7 @@ use proto::topic::{is_system_group, retry_topic, validate_group, validate_topic}
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use topics::{Declaring, check_group_name};
 
 /// Most bytes of a group with its subscriptions and retry policies. Each slave copies all groups at once.
 const LARGEST_GROUP: usize = 64 << 10;
@@ -48,7 +50,7 @@ fn change(broker: &Broker, settings: &Settings, group: SubscriptionGroupConfig) 
     }
     let current = settings.groups.get(&group.group_name).map(|it| &it.attributes);
     if current.is_none() {
-        check_group_name(broker, &group.group_name).map_err(refusal)?;
+        check_group_name(&broker.replica, &group.group_name).map_err(refusal)?;
     }
     let attributes = changed(settings, current, &group.attributes)?;
     check_attributes(&attributes)?;
@@ -96,14 +98,12 @@ pub(super) fn delete(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let broker = broker.clone();
     later(async move {
         let removal = |_: &Settings| Ok::<_, Frame>(Change::RemoveGroup(request.group_name.clone()).into());
-        broker.declare(removal).await.map_err(refusal)??;
+        broker.topics.declare(removal).await.map_err(refusal)??;
         if !clean {
             return Ok(success());
         }
         broker.catalog.edit(|progress| progress.remove_group(&request.group_name));
-        if let Some(pops) = broker.pops() {
-            pops.with_table(|it| it.offsets_were_deleted(&request.group_name));
-        }
+        broker.pops.forget_group(&request.group_name);
         keep_offsets(&broker).await.map(|()| success())
     })
 }
@@ -120,7 +120,7 @@ pub(super) async fn undeclare(broker: &Arc<Broker>, group: &str, topic: &str) ->
         return Ok(());
     }
     let decide = |settings: &Settings| Ok(Declaring::Changes(Vec::from_iter(without_topic(settings)), None));
-    broker.declare(decide).await.map_err(refusal)?
+    broker.topics.declare(decide).await.map_err(refusal)?
 }
 
 pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
@@ -130,7 +130,7 @@ pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
 }
 
 pub(super) fn all(broker: &Broker, command: &Frame) -> HandledNow {
-    broker.check_tables().map_err(refusal)?;
+    broker.replica.check_tables().map_err(refusal)?;
     let request: GetAllSubscriptionGroupRequest = header(command)?;
     let settings = broker.catalog.settings();
     let total = settings.groups.count();
@@ -191,7 +191,7 @@ pub(super) fn count_rows(broker: &Broker, topics: &BTreeSet<String>, bytes: usiz
 /// While a group is connected, topics that it no longer subscribes to are left out.
 pub(super) fn leave_out_unsubscribed(broker: &Broker, group: &str, topics: &mut BTreeSet<String>) {
     let retry = retry_topic(group);
-    if let Some(consumers) = broker.clients.lock().consumers(group) {
+    if let Some(consumers) = broker.groups.clients().consumers(group) {
         let subscribed = consumers.topics();
         // What a group has popped and not acknowledged waits in a retry topic for each of its topics.
         let is_popped = |it: &str| it.strip_prefix(['_', '+']).is_some_and(|it| subscribed.contains(it));
@@ -208,7 +208,7 @@ pub(super) fn stats_of(broker: &Broker, group: &str, topic: &str) -> Option<Cons
         (queue(broker, topic, queue_id), OffsetWrapper { last_timestamp: last.flatten().unwrap_or(0).max(0), ..at })
     };
     let offset_table = progress(broker, group, topic)?.into_iter().map(row).collect();
-    Some(ConsumeStats { consume_tps: broker.statistics.fetched.tps(topic, group), offset_table })
+    Some(ConsumeStats { consume_tps: broker.replica.statistics.fetched.tps(topic, group), offset_table })
 }
 
 /// Where a group is in each queue of a topic, without times. All figures of its lag come from here. The group goes on
@@ -218,8 +218,8 @@ pub(crate) fn progress(broker: &Broker, group: &str, topic: &str) -> Option<Vec<
     let of_queue = |queue_id| {
         let (min, max) = broker.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
         let next = committed.get(&queue_id).map_or(min, |it| min.max(*it)).max(0);
-        let fetched = match broker.in_flight_in(group, topic, queue_id) {
-            0 => broker.statistics.fetched.last_read(topic, group, queue_id).map_or(0, |it| it.start),
+        let fetched = match broker.pops.in_flight_in(group, topic, queue_id) {
+            0 => broker.replica.statistics.fetched.last_read(topic, group, queue_id).map_or(0, |it| it.start),
             popped => next.saturating_add(popped as i64),
         };
         let (broker_offset, pull_offset) = (max.max(0), next.max(fetched.min(max)));
@@ -240,10 +240,10 @@ pub(super) fn created_on_demand(broker: &Broker, group: &str) -> Result<Option<C
     if broker.catalog.settings().groups.get(group).is_some() {
         return Ok(None);
     }
-    if !broker.live().auto_create_subscription_group || validate_group(group).is_err() {
+    if !broker.replica.live().auto_create_subscription_group || validate_group(group).is_err() {
         return Err(refusal(group_missing(group)));
     }
-    check_group_name(broker, group).map_err(refusal)?;
+    check_group_name(&broker.replica, group).map_err(refusal)?;
     Ok(Some(Change::CreateGroup(catalog::groups::auto_created(group))))
 }
 

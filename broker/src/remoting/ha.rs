@@ -4,7 +4,7 @@
 
 use crate::peers::repair;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
-use messaging::{Broker, waiting};
+use messaging::Broker;
 use proto::Epoch;
 use proto::body::{
     EpochEntryCache, EpochEntryInfo, HaClientRuntimeInfo, HaConnectionRuntimeInfo, HaRuntimeInfo, SyncStateSet,
@@ -24,7 +24,7 @@ pub(super) fn epochs(broker: &Broker) -> HandledNow {
     }
     let span = |it: ::ha::EpochSpan| EpochEntryInfo { end_offset: it.end, epoch: it.epoch, start_offset: it.start };
     Ok(json(&EpochEntryCache {
-        broker_id: broker.public_id(),
+        broker_id: broker.replica.public_id(),
         broker_name: broker.config.broker_name.clone(),
         cluster_name: broker.config.broker_cluster_name.clone(),
         epoch_list: broker.replication.epochs().into_iter().map(span).collect(),
@@ -43,7 +43,7 @@ pub(super) fn status(broker: &Broker) -> HandledNow {
         transferred_byte_in_second: it.progress.bytes_per_second,
         baton_seconds_left: it.progress.seconds_left,
     };
-    let master = broker.is_master();
+    let master = broker.replica.is_master();
     let ha_client_runtime_info = match master {
         true => HaClientRuntimeInfo::default(),
         // While the master is away, an operator needs to know how much this replica has.
@@ -69,13 +69,13 @@ pub(super) fn status(broker: &Broker) -> HandledNow {
 /// nothing: this replica learns that from the controllers, together with the epoch (S2).
 pub(super) fn exchange(broker: &Broker, command: &Frame) -> HandledNow {
     let request: ExchangeHaInfo = header(command)?;
-    if request.master_ha_address.is_some() || !broker.is_master() {
+    if request.master_ha_address.is_some() || !broker.replica.is_master() {
         return Ok(success());
     }
     Ok(success().with_header(&ExchangeHaInfo {
         master_ha_address: Some(broker.replication.ha_address().to_owned()),
         master_flush_offset: Some(broker.store.flushed_offset()),
-        master_address: Some(broker.address.clone()),
+        master_address: Some(broker.replica.address.clone()),
     }))
 }
 
@@ -94,14 +94,14 @@ pub(super) fn role_changed(broker: &Broker, command: &Frame) -> HandledNow {
 /// S10: holds appends, because the controllers are about to make another replica master.
 pub(super) fn hold_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: HoldWritesRequest = header(command)?;
-    if request.broker_name != broker.config.broker_name || !broker.is_master() {
-        return Err(refusal(broker.not_master()));
+    if request.broker_name != broker.config.broker_name || !broker.replica.is_master() {
+        return Err(refusal(broker.replica.not_master()));
     }
     let broker = broker.clone();
     later(async move {
         let held = broker.replication.hold_writes(request).await;
         let end_offset = held.map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
-        waiting::pass_on_progress(&broker).await;
+        broker.pass_on_progress().await;
         Ok(success().with_header(&HoldWritesResponse { end_offset }))
     })
 }
@@ -109,7 +109,7 @@ pub(super) fn hold_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
 pub(super) fn release_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let request: ReleaseWritesRequest = header(command)?;
     if request.broker_name != broker.config.broker_name {
-        return Err(refusal(broker.not_master()));
+        return Err(refusal(broker.replica.not_master()));
     }
     let replication = broker.replication.clone();
     later(async move {
@@ -122,7 +122,7 @@ pub(super) fn release_writes(broker: &Arc<Broker>, command: &Frame) -> Handled {
 pub(super) fn hears_master(broker: &Arc<Broker>, command: &Frame) -> Handled {
     const LONGEST_WAIT_MS: i64 = 1_000;
     let BatonLastHeartbeatRequest { broker_name, broker_id, wait_mills } = header(command)?;
-    broker.check_set(&broker_name).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
+    broker.replica.check_set(&broker_name).map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
     let wait = Duration::from_millis(wait_mills.unwrap_or(LONGEST_WAIT_MS).clamp(1, LONGEST_WAIT_MS) as u64);
     let replication = broker.replication.clone();
     later(async move {

@@ -4,11 +4,12 @@
 
 use super::groups::progress;
 use crate::wire::{HandledNow, header, json, refusal, refuse, success};
-use catalog::attributes::{LitePolicy, lite_expiration};
+use catalog::attributes::{BOUND_TO, LitePolicy, lite_expiration};
 use catalog::{Catalog, Settings};
-use messaging::consume::{self, BOUND_TO, LiteClient};
-use messaging::{Broker, group_missing, topic_missing};
+use config::error::{group_missing, topic_missing};
+use messaging::Broker;
 use node::clock::{monotonic_ms, wall_ms};
+use pop::LiteClient;
 use proto::body::{OffsetWrapper, TopicConfig, TopicOffset};
 use proto::code::response;
 use proto::header::{
@@ -28,15 +29,15 @@ use std::sync::Arc;
 const MOST_LISTED: usize = 10_000;
 
 pub(super) fn of_broker(broker: &Broker) -> HandledNow {
-    broker.check_tables().map_err(refusal)?;
+    broker.replica.check_tables().map_err(refusal)?;
     let settings = broker.catalog.settings().clone();
     let topics = settings.topics.names().filter_map(|it| settings.topics.config(it));
     let parents = topics.filter(|it| light_queue::is_parent(it));
     let minutes: BTreeMap<_, _> = parents.map(|it| (&it.topic_name, lite_expiration(it).unwrap_or(-1))).collect();
-    let subscriptions = broker.lite_subscriptions().count();
+    let subscriptions = broker.pops.lite_subscriptions().count();
     Ok(json(&json!({
         "storeType": "default",
-        "maxLmqNum": broker.live().max_lmq_consume_queue_num,
+        "maxLmqNum": broker.replica.live().max_lmq_consume_queue_num,
         "currentLmqNum": broker.store.count_topics(light_queue::PREFIX),
         "liteSubscriptionCount": subscriptions,
         "topicMeta": minutes,
@@ -63,7 +64,7 @@ pub(super) fn of_topic(broker: &Broker, command: &Frame) -> HandledNow {
     let (min_offset, max_offset) = broker.queues.get(&queue, QUEUE_ID).bounds().unwrap_or_default();
     let last_update_timestamp = store_time(&broker.queues, &queue, max_offset - 1).unwrap_or(0);
     let subscribers: Vec<_> = {
-        let subscriptions = broker.lite_subscriptions();
+        let subscriptions = broker.pops.lite_subscriptions();
         let readers = subscriptions.readers(&queue).chain(subscriptions.readers(&all)).take(MOST_LISTED);
         readers.map(|it| json!({ "clientId": *it.id, "group": *it.group })).collect()
     };
@@ -81,9 +82,9 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
     let GetLiteClientInfoRequest { parent_topic, group, client_id, max_count } = header(command)?;
     parent(&broker.catalog, &parent_topic)?;
     bound_to(&broker.catalog, &group)?;
-    consume::check_bound(&broker.catalog, &parent_topic, &group).map_err(refusal)?;
+    groups::check_bound(&broker.catalog, &parent_topic, &group).map_err(refusal)?;
     let client = LiteClient { id: client_id.into(), group: group.into(), topic: parent_topic.into() };
-    let subscriptions = broker.lite_subscriptions();
+    let subscriptions = broker.pops.lite_subscriptions();
     let known = subscriptions.clients().get(&client);
     let queues: Vec<&str> = known.iter().flat_map(|it| &it.queues).take(length(max_count)).map(Arc::as_ref).collect();
     Ok(json(&json!({
@@ -99,16 +100,16 @@ pub(super) fn of_client(broker: &Broker, command: &Frame) -> HandledNow {
 /// The light queues that a group reads in place of a topic's own queues: those in which it has an offset, and those
 /// that its clients ask for. `None` unless the group is bound to this topic.
 pub(super) fn read_in_place_of(broker: &Broker, group: &str, topic: &str) -> Option<BTreeSet<String>> {
-    consume::check_bound(&broker.catalog, topic, group).ok()?;
+    groups::check_bound(&broker.catalog, topic, group).ok()?;
     let mut queues = broker.catalog.topics_of(group);
-    let subscriptions = broker.lite_subscriptions();
+    let subscriptions = broker.pops.lite_subscriptions();
     let clients = subscriptions.clients().iter().filter(|(client, _)| *client.group == *group);
     queues.extend(clients.flat_map(|(_, subscribed)| &subscribed.queues).map(ToString::to_string));
     drop(subscriptions);
     if LitePolicy::of(broker.catalog.settings().groups.get(group).map(Arc::as_ref)).is_wildcard {
         queues.extend(broker.queues.local_topics(&wildcard(topic)).iter().map(ToString::to_string));
     }
-    queues.retain(|it| light_queue::is_of_parent(it, topic) && broker.has_queue(it, QUEUE_ID));
+    queues.retain(|it| light_queue::is_of_parent(it, topic) && broker.replica.has_queue(it, QUEUE_ID));
     Some(queues)
 }
 
@@ -158,7 +159,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
 pub(super) fn dispatch(broker: &Broker, command: &Frame) -> HandledNow {
     let TriggerLiteDispatchRequest { group, client_id } = header(command)?;
     bound_to(&broker.catalog, &group)?;
-    consume::wake_lite_pops(broker, &group, client_id.as_deref().filter(|it| !it.is_empty()));
+    broker.pops.wake_lite_pops(&group, client_id.as_deref().filter(|it| !it.is_empty()));
     Ok(success())
 }
 

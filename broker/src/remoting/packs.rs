@@ -7,7 +7,7 @@ use crate::server::Server;
 use crate::wire::{Handled, header, json, later, refuse, success};
 use crate::{backup, packs};
 use archive::ArchiveError;
-use messaging::LongWork;
+use config::quotas::LongWork;
 use messaging::packs::usage;
 use node::remoting::{Connection, Reply};
 use proto::code::{request, response};
@@ -19,14 +19,15 @@ use std::sync::Arc;
 /// Gives another replica a part of a pack in this replica's store.
 pub(super) fn read(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -> Handled {
     let ReadPackRequest { broker_name, pack, part } = header(&command)?;
-    server.broker.check_set(&broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
+    server.broker.replica.check_set(&broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     let is_name = |name: &str| !name.is_empty() && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
     if !is_name(&pack) || !is_name(&part) {
         return Err(refuse(response::INVALID_PARAMETER, "packs and their parts have no such names"));
     }
     let server = server.clone();
     later(async move {
-        let _turn = server.broker.quotas.long_work[LongWork::LogReads as usize].acquire(None::<std::net::IpAddr>).await;
+        let _turn =
+            server.broker.replica.quotas.long_work[LongWork::LogReads as usize].acquire(None::<std::net::IpAddr>).await;
         match async { server.shelves.open(None).await?.get(&pack, &part).await }.await {
             Ok(content) => Ok(success().with_body(content)),
             Err(error @ (ArchiveError::Missing(_) | ArchiveError::Damaged { .. })) => {

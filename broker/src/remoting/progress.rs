@@ -11,11 +11,12 @@ use super::work::long_work;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
 use catalog::{Catalog, NotReplicated};
+use config::error::{group_missing, topic_missing};
+use config::quotas::LongWork;
 use futures_util::future::join_all;
-use messaging::clients::Client;
-use messaging::settings::existing_group;
-use messaging::waiting::GroupQueue;
-use messaging::{Broker, LongWork, consume, group_missing, topic_missing};
+use groups::clients::Client;
+use groups::{GroupQueue, existing_group};
+use messaging::Broker;
 use node::remoting::Connection;
 use proto::body::{
     GetConsumerStatusBody, QueryCorrectionOffsetBody, QueueOffsets, ResetOffsetBody, ResetOffsetBodyForC, SkipReason,
@@ -52,7 +53,7 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
     let request: ResetOffsetRequest = only_on_master(&server.broker).and_then(|()| header(&command))?;
     let (server, broker) = (server.clone(), server.broker.clone());
     later(async move {
-        if consume::check_bound(&broker.catalog, &request.topic, &request.group).is_ok() {
+        if groups::check_bound(&broker.catalog, &request.topic, &request.group).is_ok() {
             let moving = broker.clone();
             let table = long_work(&broker, LongWork::Offsets, move || move_lite_group(&moving, &request)).await?;
             return keep_offsets(&broker).await.map(|()| json(&table));
@@ -66,12 +67,12 @@ pub(super) fn reset(server: &Arc<Server>, _: &Arc<Connection>, command: Frame) -
         let (group, topic) = (&request.group, &request.topic);
         let moves_on = |(id, to): (&i32, &i64)| broker.catalog.offset(group, topic, *id).unwrap_or(0) < *to;
         if offsets.iter().any(moves_on) {
-            broker.hold_unread(group, [topic.clone()].into()).await.map_err(refusal)?;
+            broker.topics.hold_unread(group, [topic.clone()].into()).await.map_err(refusal)?;
         }
-        let broadcasts = broker.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting());
+        let broadcasts = broker.groups.clients().consumers(group).is_some_and(|it| it.is_broadcasting());
         // Consumers that pop cannot move themselves.
-        let pops = broker.clients.lock().consumers(group).is_some_and(|it| it.only_pop());
-        let moves_here = pops || broker.live().use_server_side_reset_offset && !broadcasts;
+        let pops = broker.groups.clients().consumers(group).is_some_and(|it| it.only_pop());
+        let moves_here = pops || broker.replica.live().use_server_side_reset_offset && !broadcasts;
         let offsets = match moves_here {
             true => {
                 let (moving, group, topic) = (broker.clone(), group.clone(), topic.clone());
@@ -122,7 +123,7 @@ fn first_for(broker: &Broker, ResetOffsetRequest { group, topic, .. }: &ResetOff
 /// Accounts for a reset that the consumers carry out themselves.
 fn skip_to(broker: &Broker, request: &ResetOffsetRequest, queue_id: i32, offset: i64) {
     let queue = GroupQueue { topic: request.topic.as_str().into(), group: request.group.as_str().into(), queue_id };
-    broker.skip(&queue, 0..offset, SkipReason::Reset);
+    broker.groups.skip(&queue, 0..offset, SkipReason::Reset);
 }
 
 /// Moves a group in each of its lite topics. It does not read the queues of their parent, which the request names.
@@ -138,7 +139,7 @@ fn move_lite_group(broker: &Broker, request: &ResetOffsetRequest) -> Result<Rese
         move_group(broker, group, &topic, &offsets)?;
         moved.offset_table.extend(body(broker, &topic, offsets).offset_table);
     }
-    consume::wake_lite_pops(broker, group, None);
+    broker.pops.wake_lite_pops(group, None);
     tracing::info!(group, parent, lite_topics = moved.offset_table.len(), "an operator has moved a consumer group");
     Ok(moved)
 }
@@ -160,7 +161,7 @@ fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offse
     let Some(queue_id) = request.queue_id.filter(|it| *it >= 0) else {
         return Ok((0..config.read_queue_nums).map(|queue_id| (queue_id, at_time(queue_id))).collect());
     };
-    if !broker.has_queue(topic, queue_id) {
+    if !broker.replica.has_queue(topic, queue_id) {
         return Err(refuse(response::SYSTEM_ERROR, format!("topic {topic} has no queue {queue_id}")));
     }
     let Some(offset) = request.offset.filter(|it| *it >= 0) else {
@@ -189,20 +190,20 @@ fn move_group(broker: &Broker, group: &str, topic: &str, offsets: &Offsets) -> R
             let why = format!("the broker has no room for more consumer offsets: it moved no queue from {queue_id} on");
             return Err(refuse(response::SYSTEM_ERROR, why));
         }
-        broker.reset_offset(&name(*queue_id), *offset);
+        broker.pops.reset_offset(&name(*queue_id), *offset);
     }
     // Consumers that wait for new messages hear of it at once.
     for queue_id in offsets.keys().copied() {
-        broker.long_polling.wake(&topic, queue_id);
-        broker.held_pops.wake(&name(queue_id));
+        broker.groups.long_polling().wake(&topic, queue_id);
+        broker.pops.wake(&name(queue_id));
     }
     Ok(())
 }
 
 /// Waits until the offsets are on this broker's disk, and all required replicas have them (S13).
 pub(super) async fn keep_offsets(broker: &Broker) -> Result<(), Frame> {
-    let mastership = broker.mastership().ok_or_else(|| refusal(NotReplicated::Deposed))?;
-    let version = mastership.publish();
+    let mastership = broker.replica.mastership().ok_or_else(|| refusal(NotReplicated::Deposed))?;
+    let version = broker.publish(&mastership);
     // A broker without slaves would lose the change if it died.
     if tokio::time::timeout(LONGEST_SAVE, crate::background::save_offsets_now(broker)).await != Ok(true) {
         let remark = "the disk has not taken the changed offsets: a restart may undo the change. Look into the disk";
@@ -263,7 +264,7 @@ pub(super) fn consumer_status(server: &Arc<Server>, connection: &Arc<Connection>
     later(async move {
         let request: GetConsumerStatusRequest = header(&command)?;
         // Each member takes memory until it answers.
-        let _permit = server.broker.quotas.long_work[LongWork::ConsumerStatus as usize].acquire(from).await;
+        let _permit = server.broker.replica.quotas.long_work[LongWork::ConsumerStatus as usize].acquire(from).await;
         let wanted = request.client_addr.as_deref().filter(|it| !it.trim().is_empty());
         let mut members = server.consumers(&request.group);
         if members.is_empty() {
@@ -295,9 +296,10 @@ pub(super) fn clone_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let broker = broker.clone();
     later(async move {
         if let Some(create) = super::groups::created_on_demand(&broker, &request.dest_group)? {
-            broker.change(vec![create]).await.map_err(refusal)?;
+            broker.topics.change(vec![create]).await.map_err(refusal)?;
         }
         broker
+            .topics
             .hold_unread(&request.dest_group, broker.catalog.topics_of(&request.dest_group))
             .await
             .map_err(refusal)?;
@@ -315,7 +317,7 @@ fn move_to_other_group(broker: &Broker, request: &CloneGroupOffsetRequest) -> Re
         Some(topic) => [topic.to_owned()].into(),
         None => broker.catalog.topics_of(from),
     };
-    if let Some(consumers) = broker.clients.lock().consumers(from).filter(|_| request.offline != Some(true)) {
+    if let Some(consumers) = broker.groups.clients().consumers(from).filter(|_| request.offline != Some(true)) {
         let subscribed = consumers.topics();
         topics.retain(|it| subscribed.contains(light_queue::parent(it).unwrap_or(it)));
     }
@@ -336,17 +338,17 @@ pub(super) fn delete_offsets(broker: &Arc<Broker>, command: &Frame) -> Handled {
             format!("group {group} is the broker's own, and keeps its offsets"),
         ));
     }
-    if broker.clients.lock().consumers(&group).is_some_and(|it| it.topics().contains(&*topic)) {
+    if broker.groups.clients().consumers(&group).is_some_and(|it| it.topics().contains(&*topic)) {
         let remark = format!("group {group} has consumers that subscribe to {topic}, and would begin anew: stop them");
         return Err(refuse(response::SYSTEM_ERROR, remark));
     }
     let broker = broker.clone();
     later(async move {
-        broker.hold_unread(&group, [topic.clone()].into()).await.map_err(refusal)?;
+        broker.topics.hold_unread(&group, [topic.clone()].into()).await.map_err(refusal)?;
         super::groups::undeclare(&broker, &group, &topic).await?;
         let deleting = broker.clone();
         long_work(&broker, LongWork::Offsets, move || {
-            deleting.delete_offsets(&group, &topic);
+            deleting.groups.delete_offsets(&group, &topic);
             Ok(())
         })
         .await?;

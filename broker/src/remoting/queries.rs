@@ -6,7 +6,8 @@ use super::work::computed;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, later, refusal, refuse, success};
 use bytes::{Bytes, BytesMut};
-use messaging::{Broker, LongWork};
+use config::quotas::LongWork;
+use messaging::Broker;
 use node::remoting::{Connection, Reply};
 use proto::Offset;
 use proto::code::response;
@@ -45,7 +46,7 @@ pub(super) fn by_key(server: &Arc<Server>, connection: &Arc<Connection>, command
             return with_key(&broker, found, Vec::new());
         }
         let in_packs = async {
-            let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
+            let _turn = broker.replica.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
             broker.queues.packed_by_key((&request.topic, &request.key), times, room).await
         };
         let packed = match found.messages.is_empty() {
@@ -63,7 +64,7 @@ fn with_key(broker: &Broker, found: FoundByKey, packed: Vec<Bytes>) -> HandledNo
     };
     let messages: Vec<&[u8]> = packed.iter().map(|it| &**it).chain(found.messages.iter().map(|it| &**it)).collect();
     if !messages.is_empty() {
-        return Ok(success().with_header(&header).with_body(copied(broker.store_host, &messages)));
+        return Ok(success().with_header(&header).with_body(copied(broker.replica.store_host, &messages)));
     }
     if let Some(why) = found.why_behind() {
         return Err(refuse(response::SYSTEM_BUSY, why).with_header(&header));
@@ -81,7 +82,7 @@ fn with_key(broker: &Broker, found: FoundByKey, packed: Vec<Bytes>) -> HandledNo
 
 pub(super) fn by_id(broker: &Arc<Broker>, command: &Frame) -> Handled {
     let ViewMessageRequest { topic, offset } = header(command)?;
-    let answer = |broker: &Broker, message: &[u8]| success().with_body(copied(broker.store_host, &[message]));
+    let answer = |broker: &Broker, message: &[u8]| success().with_body(copied(broker.replica.store_host, &[message]));
     let missing = match record(&broker.store, offset) {
         Ok(record) => return Ok(Reply::Now(answer(broker, &record))),
         Err(missing) if offset >= broker.store.min_offset() => return Err(missing),
@@ -89,8 +90,9 @@ pub(super) fn by_id(broker: &Arc<Broker>, command: &Frame) -> Handled {
     };
     let broker = broker.clone();
     later(async move {
-        let _turn = broker.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
-        let packed = broker.queues.packed_message_at(offset, topic.as_slice()).await.map_err(refusal)?;
+        let _turn = broker.replica.quotas.long_work[LongWork::Queries as usize].acquire(None::<IpAddr>).await;
+        let packed =
+            broker.queues.packed_message_at(queues::LogOffset::new(offset), topic.as_slice()).await.map_err(refusal)?;
         Ok(answer(&broker, &packed.ok_or(missing)?))
     })
 }

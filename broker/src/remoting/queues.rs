@@ -5,9 +5,9 @@ use super::connections::subscribed;
 use super::quirks::late_group;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, success};
-use messaging::consume::first_since_creation;
-use messaging::filter::{TagFilter, is_tag};
-use messaging::{Broker, LONGEST_DISPATCH};
+use groups::filter::{TagFilter, is_tag};
+use groups::first_since_creation;
+use messaging::Broker;
 use node::remoting::{Connection, Reply};
 use proto::body::{ConsumeQueueData, QueryConsumeQueueResponseBody, SubscriptionData};
 use proto::code::response;
@@ -17,6 +17,7 @@ use proto::header::{
 };
 use proto::queue_entry::QueueEntry;
 use proto::remoting::Frame;
+use queues::LONGEST_DISPATCH;
 use std::sync::Arc;
 
 /// Most entries of a queue that an answer shows.
@@ -26,16 +27,16 @@ const MOST_ENTRIES: i64 = 1_000;
 pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let (broker, request): (_, GetMaxOffsetRequest) = (&server.broker, header(&command)?);
     let beginner = late_group::take_beginner(connection, &request.topic, request.queue_id);
-    if let Some(offset) = beginner.and_then(|queue| first_since_creation(broker, &queue)) {
+    if let Some(offset) = beginner.and_then(|queue| first_since_creation(&broker.replica, &queue)) {
         return Ok(Reply::Now(success().with_header(&OffsetResponse { offset })));
     }
     let answer = move |broker: &Broker| {
         success().with_header(&OffsetResponse { offset: broker.queues.get(&request.topic, request.queue_id).end() })
     };
-    let Some(end) = broker.undispatched() else { return Ok(Reply::Now(answer(broker))) };
+    let Some(end) = broker.replica.undispatched() else { return Ok(Reply::Now(answer(broker))) };
     let broker = broker.clone();
     later(async move {
-        broker.wait_dispatched(end, LONGEST_DISPATCH).await;
+        broker.replica.wait_dispatched(end, LONGEST_DISPATCH).await;
         Ok(answer(&broker))
     })
 }

@@ -4,9 +4,9 @@
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{Handled, header, json, later, refuse, success};
+use config::Config;
 use ha::{Role, RoleState};
 use messaging::Broker;
-use messaging::config::Config;
 use node::remoting::{Connection, Reply};
 use proto::body::WITH_SETS;
 use proto::code::response;
@@ -30,10 +30,10 @@ pub(super) fn watch_role(broker: &Arc<Broker>, command: &Frame) -> Handled {
         tokio::select! {
             biased;
             _ = role.wait_for(is_news) => {}
-            () = broker.long_polling.closed() => {}
+            () = broker.groups.long_polling().closed() => {}
             () = tokio::time::sleep(LONGEST_ROLE_WATCH) => {}
         }
-        if broker.long_polling.is_closed() {
+        if broker.groups.long_polling().is_closed() {
             return Err(refuse(response::GO_AWAY, "this replica is stopping"));
         }
         Ok(success().with_header(&told(&broker.config, &broker.role.borrow())))
@@ -50,7 +50,7 @@ fn told(config: &Config, state: &RoleState) -> WatchRoleResponse {
 
 pub(super) fn hello(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
     let hello: RelayHelloRequest = header(&command)?;
-    server.broker.check_set(&hello.broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
+    server.broker.replica.check_set(&hello.broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     let once = |_| refuse(response::SYSTEM_ERROR, "this connection has had its hello");
     ConnectionState::of(connection).relay.set(hello).map_err(once)?;
     Ok(Reply::Now(success().with_header(&RelayHelloResponse { checks_users: server.access_control.is_on() })))

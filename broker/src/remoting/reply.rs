@@ -6,11 +6,11 @@
 use crate::forward::forward_header;
 use crate::server::Server;
 use crate::wire::{Handled, answered, header, later, refusal, refuse, send, success, with_send_fields};
+use config::error::topic_missing;
 use futures_util::future::{BoxFuture, select_ok};
-use messaging::produce::check_size;
-use messaging::topic_missing;
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
+use produce::check_size;
 use proto::code::{request, response};
 use proto::header::{PushReplyMessageRequest, SendMessageRequest, SendMessageResponse};
 use proto::remoting::Frame;
@@ -37,7 +37,7 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
         }
         // Every user may reply, also one that may write nothing.
         let has_policies = broker.config.authorization_enabled || broker.config.acl_enable;
-        let is_stored = broker.live().store_reply_message_enable && !has_policies;
+        let is_stored = broker.replica.live().store_reply_message_enable && !has_policies;
         let stored = match is_stored {
             true => Some(store(&server, &connection, command).await),
             false => None,
@@ -57,7 +57,8 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
 /// A replier chooses any set of the cluster, and a requester is connected only to those that have its topic.
 async fn ask_other_sets(server: &Server, reply: &Frame) -> Option<Frame> {
     let config = &server.broker.config;
-    let sets = server.topology.sets(&server.broker, &topic::reply_topic(&config.broker_cluster_name)).await.ok()?;
+    let sets =
+        server.topology.sets(&server.broker.replica, &topic::reply_topic(&config.broker_cluster_name)).await.ok()?;
     let (client, mut calls) = (server.client_for_forwarding(), Vec::<BoxFuture<'_, Result<Frame, ()>>>::new());
     let request = Frame::request(request::SEND_REPLY_MESSAGE_V2).with_header(&read_header(reply).ok()?);
     let request = request.with_ext(PASSED_ON, true).with_body(reply.body.clone());
@@ -86,7 +87,7 @@ fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) 
     if broker.catalog.settings().topics.get(&reply.topic).is_none() {
         return Err(refusal(topic_missing(&reply.topic)));
     }
-    check_size(&broker.live(), command.body.len()).map_err(refusal)?;
+    check_size(&broker.replica.live(), command.body.len()).map_err(refusal)?;
     let now = wall_ms();
     let given = reply.properties.unwrap_or_default();
     let push = PushReplyMessageRequest {
@@ -102,7 +103,7 @@ fn push_request(server: &Server, connection: &Arc<Connection>, command: &Frame) 
         reconsume_times: reply.reconsume_times,
         unit_mode: reply.unit_mode,
         born_host: born_host.to_string(),
-        store_host: broker.store_host.to_string(),
+        store_host: broker.replica.store_host.to_string(),
         store_timestamp: now,
     };
     let push = Frame::request(request::PUSH_REPLY_MESSAGE_TO_CLIENT).with_header(&push);

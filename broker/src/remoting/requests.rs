@@ -9,7 +9,8 @@ use super::{
 use crate::forward::{ClientRequest, Fallback, Forwarding};
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, consume, produce};
-use messaging::{Broker, LongWork};
+use config::quotas::LongWork;
+use messaging::Broker;
 use node::remoting::Connection;
 use proto::code::request::*;
 use proto::remoting::Frame;

@@ -4,8 +4,9 @@
 use crate::wire::{HandledNow, json};
 use catalog::deleted_topics::DeletedTopics;
 use catalog::sync::{DELETED_TOPICS, UNDELETED_TOPICS};
-use messaging::counters::{Rates, Totals};
-use messaging::{Broker, disk_space, waiting};
+use config::counters::{Rates, Totals};
+use config::disk_space;
+use messaging::Broker;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{KvTable, LAGGING_GROUPS_KEY, SKIPS_KEY};
 use proto::remoting::Frame;
@@ -41,7 +42,7 @@ fn put_list(table: &mut BTreeMap<String, String>, key: &str, list: &[impl serde:
 }
 
 fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
-    let statistics = &broker.statistics;
+    let statistics = &broker.replica.statistics;
     let read = |it: &AtomicU64| it.load(Ordering::Relaxed);
     let now = monotonic_ms();
     let rates: Rates = statistics.rates(now);
@@ -89,7 +90,7 @@ fn put_store(broker: &Broker, table: &mut BTreeMap<String, String>) {
 
 /// For each delay level that has a queue: the offset up to which it is delivered, and the end of the queue.
 fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
-    for level in 1..=broker.delay_levels.max() {
+    for level in 1..=broker.replica.delay_levels.max() {
         let Some((_, end)) = broker.queues.get(SCHEDULE_TOPIC, level - 1).bounds() else { continue };
         let delivered = broker.catalog.delay_offset(level);
         put(table, &format!("scheduleMessageOffset_{level}"), format!("{delivered},{end}"));
@@ -99,7 +100,7 @@ fn put_delays(broker: &Broker, table: &mut BTreeMap<String, String>) {
 /// How far the delivery of timers is behind its time, in seconds, and how many timers wait.
 fn put_timers(broker: &Broker, table: &mut BTreeMap<String, String>) {
     let now = wall_ms();
-    let behind = waiting::timers_delivered_before(broker, now).map_or(0, |it| now - it);
+    let behind = broker.timers.delivered_before(now).map_or(0, |it| now - it);
     let read_to = broker.catalog.timers(|timers| timers.read_to);
     let waiting: u64 = broker.catalog.timers(|timers| timers.waiting.values().sum());
     let end = broker.queues.get(TIMER_TOPIC, 0).bounds().map_or(0, |it| it.1);
@@ -115,8 +116,8 @@ pub(crate) fn earliest(store: &Store) -> i64 {
 }
 
 fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
-    let statistics = &broker.statistics;
-    put(table, "brokerActive", broker.serves_groups());
+    let statistics = &broker.replica.statistics;
+    put(table, "brokerActive", broker.replica.serves_groups());
     put(table, "brokerVersionDesc", proto::VERSION_NAME);
     put(table, "brokerVersion", proto::VERSION);
     put(table, "batonBuild", proto::release::Release::own().build);
@@ -127,8 +128,8 @@ fn put_broker(broker: &Broker, table: &mut BTreeMap<String, String>) {
         put(table, "batonArchiveBehindMs", archive.behind_ms);
         archive.error.into_iter().for_each(|error| put(table, "batonArchiveError", error));
     }
-    put_list(table, LAGGING_GROUPS_KEY, &broker.lagging_groups.load());
-    put_list(table, SKIPS_KEY, &broker.recent_skips());
+    put_list(table, LAGGING_GROUPS_KEY, &broker.replica.disk_use.lagging_groups.load());
+    put_list(table, SKIPS_KEY, &broker.groups.recent_skips());
     node::tls::first_expiry().into_iter().for_each(|time| put(table, node::tls::EXPIRY_KEY, time));
     put(table, "batonFileLimit", node::listener::file_limit());
     put(table, "startAcceptSendRequestTimeStamp", 0);

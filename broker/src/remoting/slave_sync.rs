@@ -7,9 +7,9 @@ use crate::peers::queue_tables::describe_store;
 use crate::server::{MOST_SLAVES, Server};
 use crate::wire::{Handled, HandledNow, json, later, refusal, refuse, success};
 use catalog::sync::{APPLIED, Long, MASTER_BOOT_ID, Packing, SyncBody, SyncRequest, SyncResponse, SyncVersion, Wanted};
-use catalog::timer_checkpoint;
-use catalog::{Progress, WITH_POPS};
-use messaging::{Broker, LongWork, Mastership, waiting};
+use catalog::{Progress, WITH_POPS, timer_checkpoint};
+use config::quotas::LongWork;
+use messaging::Broker;
 use node::clock::{monotonic_ms, wall_ms};
 use node::remoting::{Connection, Reply};
 use proto::body::{DataVersion, TimerMetrics, TimingCount};
@@ -17,6 +17,7 @@ use proto::code::response;
 use proto::header::HeaderError;
 use proto::remoting::Frame;
 use proto::timer::TimerCheckpoint;
+use queues::Mastership;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -34,7 +35,7 @@ pub(super) fn baton(server: &Arc<Server>, connection: &Arc<Connection>, command:
         HeaderError::Missing { field: APPLIED, .. } => refuse(response::SYSTEM_ERROR, proto::release::TOO_OLD),
         _ => refuse(response::SYSTEM_ERROR, error.to_string()),
     })?;
-    let mastership = broker.own_mastership().ok_or_else(|| refusal(broker.not_master()))?;
+    let mastership = broker.replica.own_mastership().ok_or_else(|| refusal(broker.replica.not_master()))?;
     // A process with a store from other controllers may lead at the same epoch. Its tables must replace nobody's (S13).
     if command.ext.get(MASTER_BOOT_ID).is_some_and(|it| Some(it) != broker.replication.boot_id()) {
         let remark = "the slave's controllers have elected another process at this address";
@@ -70,11 +71,11 @@ async fn answer(server: Arc<Server>, mastership: &Arc<Mastership>, request: Sync
         // Whole tables take megabytes until they are packed, so only a few slaves get them at a time.
         let permit = match (request.has.master_epoch, request.has.settings) == (newest.master_epoch, newest.settings) {
             true => None,
-            false => Some(broker.quotas.long_work[LongWork::Sync as usize].acquire(request.broker_id).await),
+            false => Some(broker.replica.quotas.long_work[LongWork::Sync as usize].acquire(request.broker_id).await),
         };
         role.mark_unchanged();
         if !mastership.lasts() {
-            return refusal(broker.not_master());
+            return refusal(broker.replica.not_master());
         }
         let log_end = broker.store.max_offset();
         if let Some((version, mut body)) = mastership.tables.lacking(&request) {
@@ -122,7 +123,7 @@ fn packed(server: &Server, body: &SyncBody, version: SyncVersion) -> Frame {
 }
 
 pub(super) fn consumer_offsets(broker: &Broker, command: &Frame) -> HandledNow {
-    broker.check_tables().map_err(refusal)?;
+    broker.replica.check_tables().map_err(refusal)?;
     // Pulls wait for the table's lock, so the copy is encoded without it.
     if command.ext.contains_key(WITH_POPS) {
         let table = broker.catalog.read(Progress::to_file).for_one_frame();
@@ -155,13 +156,13 @@ pub(super) fn timer_metrics(broker: &Broker) -> HandledNow {
 pub(super) fn timer_check_point(server: &Arc<Server>, connection: &Arc<Connection>, _: Frame) -> Handled {
     let broker = &server.broker;
     if broker.replication.is_replica(connection.source.ip()) {
-        broker.waiting.note_rocketmq();
+        broker.timers.note_rocketmq();
     }
     let known = broker.catalog.read(|progress| timer_checkpoint::of(progress.delays()));
     let now = wall_ms();
     // While no timer is due, none is delivered. The time moves on all the same. A slave that became master would
     // otherwise look at each second since then, or since 1970.
-    let delivered_before = waiting::timers_delivered_before(broker, now).unwrap_or(now - LONGEST_TIMER_MS);
+    let delivered_before = broker.timers.delivered_before(now).unwrap_or(now - LONGEST_TIMER_MS);
     let last_read_ms = timer_checkpoint::whole_second(delivered_before).max(known.last_read_ms);
     Ok(Reply::Now(success().with_body(TimerCheckpoint { last_read_ms, ..known }.encode().to_vec())))
 }

@@ -4,8 +4,9 @@
 use super::groups::{check_asked_name, count_rows, leave_out_unsubscribed, stats_of};
 use super::topics::{queue, settings_of};
 use crate::wire::{HandledNow, header, json, refusal, refuse};
-use messaging::counters::{Traffic, Unit};
-use messaging::{Broker, topic_missing};
+use config::counters::{Traffic, Unit};
+use config::error::topic_missing;
+use messaging::Broker;
 use node::clock::wall_ms;
 use proto::body::{BrokerStatsData, ConsumeStats, ConsumeStatsList, QueryConsumeTimeSpanBody, QueueTimeSpan};
 use proto::code::response;
@@ -21,7 +22,7 @@ pub(super) fn view(broker: &Broker, command: &Frame) -> HandledNow {
 }
 
 fn figures(broker: &Broker, name: &str, key: &str) -> Option<BrokerStatsData> {
-    let all = &broker.statistics;
+    let all = &broker.replica.statistics;
     let of = |traffic: &Traffic, unit| {
         let (topic, group) = proto::topic::split_key(key).unwrap_or((key, ""));
         traffic.get(topic, group).map(|it| it.figures(unit))
@@ -55,7 +56,7 @@ pub(super) fn consumption(broker: &Broker, command: &Frame) -> HandledNow {
         bytes = count_rows(broker, &topics, bytes)?;
         wanted.push((group, topics));
     }
-    let mut all = ConsumeStatsList { broker_addr: Some(broker.address.clone()), ..Default::default() };
+    let mut all = ConsumeStatsList { broker_addr: Some(broker.replica.address.clone()), ..Default::default() };
     for (group, topics) in wanted {
         let stats: Vec<ConsumeStats> = topics.iter().filter_map(|it| stats_of(broker, &group, it)).collect();
         for (_, it) in stats.iter().flat_map(|it| &it.offset_table) {

@@ -2,13 +2,12 @@
 
 use crate::{Config, Running};
 use node::remoting::{Client, ClientOptions, Signing};
-use proto::batch;
 use proto::body::*;
 use proto::code::{request, response};
 use proto::header::*;
 use proto::message::{Record, records};
 use proto::remoting::{Frame, PackedFields};
-use proto::{BrokerId, Epoch};
+use proto::{BrokerId, Epoch, batch};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -93,7 +92,7 @@ impl Fixture {
         // With access control the tests ask as the broker's peers do.
         let credentials = config.has_access_control().then(|| config.credentials().expect("readable")).flatten();
         let options = ClientOptions { credentials, signing: Signing::Challenge, ..ClientOptions::default() };
-        let (stop, is_slave) = (CancellationToken::new(), config.broker_role == messaging::config::BrokerRole::Slave);
+        let (stop, is_slave) = (CancellationToken::new(), config.broker_role == config::BrokerRole::Slave);
         let running = crate::start(config, stop.clone()).await.expect("a broker");
         let client = Client::new(options);
         let fixture = Fixture { address: running.address.clone(), running: Some(running), client, stop, root };
@@ -161,9 +160,14 @@ impl Fixture {
         self.running.as_ref().and_then(|it| it.broker.upgrade()).expect("the broker runs")
     }
 
+    /// Appends what no client may send.
+    fn append(&self, message: proto::message::Message) {
+        self.broker().replica.as_master().expect("the master").writer.append(&[message]).expect("appended");
+    }
+
     /// Fails if a group was moved past messages that nobody has given up.
     pub(crate) async fn stop(self) -> tempfile::TempDir {
-        assert_eq!(self.broker().recent_skips(), []);
+        assert_eq!(self.broker().groups.recent_skips(), []);
         self.stop_after_skips().await
     }
 
@@ -213,7 +217,7 @@ fn append_offline(root: &std::path::Path, messages: &[proto::message::Message]) 
     let (store, _) = store::Store::open(config(root).store()).expect("the broker's store");
     store.seal_tail().expect("a whole log");
     store.open_writes(Epoch(0));
-    store.append(messages).expect("appended");
+    crate::tests::append(&store, messages);
     store.shutdown().expect("flushed");
 }
 

@@ -6,9 +6,9 @@ use super::work::declared;
 use crate::wire::{Handled, HandledNow, body, header, json, refusal, refuse, success};
 use catalog::declaration::propose::Reach;
 use catalog::topics::Repeats;
-use catalog::{Change, Settings, attributes, topics};
-use messaging::settings::{Declaring, check_order_stays, check_queues_stay_read};
-use messaging::{Broker, topic_missing};
+use catalog::{Change, Settings, attributes};
+use config::error::topic_missing;
+use messaging::Broker;
 use proto::body::{
     CHECK_ONLY, DataVersion, GroupList, MessageQueue, ON_EVERY_SET, PLACED_ON, TopicConfig,
     TopicConfigSerializeWrapper, TopicList, TopicOffset, TopicStatsTable,
@@ -24,6 +24,7 @@ use proto::topic::{is_system_topic, reply_topic, validate_topic};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use topics::{Declaring, check_order_stays, check_queues_stay_read};
 
 /// Topics per answer to 21 and groups per answer to 201 (`splitMetadataSize`).
 pub(super) const PAGE: usize = 2000;
@@ -42,7 +43,7 @@ pub(super) fn put(broker: &Arc<Broker>, command: &Frame) -> Handled {
 fn requested(broker: &Broker, settings: &Settings, request: CreateTopicRequest) -> Result<Change, Frame> {
     let current = settings.attributes_to_change(&request.topic).cloned().unwrap_or_default();
     let changes = request.attributes.as_deref().unwrap_or("");
-    let attributes = topics::apply_attributes(&current, changes, repeats(settings));
+    let attributes = catalog::topics::apply_attributes(&current, changes, repeats(settings));
     let attributes = attributes.map_err(|why| refuse(response::SYSTEM_ERROR, why))?;
     let config = TopicConfig {
         attributes,
@@ -59,7 +60,8 @@ fn requested(broker: &Broker, settings: &Settings, request: CreateTopicRequest) 
 }
 
 fn without_harm(broker: &Broker, topic: TopicConfig) -> Result<Change, Frame> {
-    let checked = check_queues_stay_read(broker, &topic).and_then(|()| check_order_stays(broker, &topic));
+    let checked =
+        check_queues_stay_read(&broker.replica, &topic).and_then(|()| check_order_stays(&broker.replica, &topic));
     checked.map_err(|why| refuse(response::INVALID_PARAMETER, format!("topic {}: {why}", topic.topic_name)))?;
     Ok(Change::PutTopic(topic))
 }
@@ -78,8 +80,8 @@ pub(super) fn unless_checked(command: &Frame) -> impl Fn(Vec<Change>) -> Result<
 
 /// The settings of a topic. A light queue has none, and counts as a topic with one queue.
 pub(super) fn settings_of(broker: &Broker, topic: &str) -> Option<TopicConfig> {
-    if light_queue::is_light(topic) && broker.has_queue(topic, light_queue::QUEUE_ID) {
-        return Some(topics::derived(topic.to_owned(), 1));
+    if light_queue::is_light(topic) && broker.replica.has_queue(topic, light_queue::QUEUE_ID) {
+        return Some(catalog::topics::derived(topic.to_owned(), 1));
     }
     broker.catalog.settings().topics.config(topic).cloned()
 }
@@ -87,7 +89,7 @@ pub(super) fn settings_of(broker: &Broker, topic: &str) -> Option<TopicConfig> {
 /// Refuses changes of settings on a slave, which copies its master's. The code is not the one for sends, which clients
 /// retry, so that operators see the refusal.
 pub(super) fn only_on_master(broker: &Broker) -> Result<(), Frame> {
-    if broker.is_master() {
+    if broker.replica.is_master() {
         return Ok(());
     }
     let remark = "topics and subscription groups are changed on the master, this replica is a slave";
@@ -180,7 +182,7 @@ pub(super) fn changed(
     changes: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, Frame> {
     let none = BTreeMap::new();
-    topics::apply_signed(current.unwrap_or(&none), changes, repeats(settings))
+    catalog::topics::apply_signed(current.unwrap_or(&none), changes, repeats(settings))
         .map_err(|why| refuse(response::SYSTEM_ERROR, why))
 }
 
@@ -195,7 +197,7 @@ pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
 /// Answers the whole table, or with `topicSeq` a page of it. If the table has changed since the last page, the first
 /// page comes again.
 pub(super) fn all(broker: &Broker, command: &Frame) -> HandledNow {
-    broker.check_tables().map_err(refusal)?;
+    broker.replica.check_tables().map_err(refusal)?;
     let request: GetAllTopicConfigRequest = header(command)?;
     let settings = broker.catalog.settings();
     let version = settings.topics.version;
@@ -228,7 +230,7 @@ pub(super) fn stats(broker: &Broker, command: &Frame) -> HandledNow {
     let request: GetTopicStatsInfoRequest = header(command)?;
     let topic = request.topic;
     let config = settings_of(broker, &topic).ok_or_else(|| refusal(topic_missing(&topic)))?;
-    let topic_put_tps = broker.statistics.sent.tps(&topic, "");
+    let topic_put_tps = broker.replica.statistics.sent.tps(&topic, "");
     let mut table = TopicStatsTable { topic_put_tps, ..Default::default() };
     let queues = config.read_queue_nums.max(config.write_queue_nums);
     for queue_id in (0..queues).chain(queues_from(broker, &topic, queues)) {
@@ -255,7 +257,7 @@ pub(super) fn queue(broker: &Broker, topic: &str, queue_id: i32) -> MessageQueue
 
 pub(super) fn consumed_by(broker: &Broker, command: &Frame) -> HandledNow {
     let request: QueryTopicConsumeByWhoRequest = header(command)?;
-    let mut group_list = broker.clients.lock().groups_subscribed_to(&request.topic);
+    let mut group_list = broker.groups.clients().groups_subscribed_to(&request.topic);
     group_list.extend(broker.catalog.groups_of(&request.topic));
     Ok(json(&GroupList { group_list }))
 }

@@ -22,7 +22,7 @@ pub(super) fn of_group(broker: &Broker, command: &Frame) -> HandledNow {
     let mut topics = topic.map_or_else(|| broker.catalog.topics_of(&group), |topic| [topic].into());
     super::groups::leave_out_unsubscribed(broker, &group, &mut topics);
     let flow = |topic: &String| {
-        let samples = broker.statistics.flows.lock().of(&group, topic);
+        let samples = broker.replica.statistics.flows.lock().of(&group, topic);
         GroupFlow { samples, lag_ms: if group.is_empty() { 0 } else { lag::age_ms(broker, &group, topic) } }
     };
     Ok(json(&topics.iter().map(flow).reduce(GroupFlow::joined).unwrap_or_default()))

@@ -2,14 +2,15 @@
 
 use crate::wire::{Handled, HandledNow, later, refusal, refuse};
 use catalog::{Change, Settings};
+use config::quotas::LongWork;
 use futures_util::FutureExt;
-use messaging::settings::Declaring;
-use messaging::{Broker, LongWork};
+use messaging::Broker;
 use node::remoting::Connection;
 use proto::code::response;
 use proto::remoting::Frame;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+use topics::Declaring;
 
 /// Computes an answer on a blocking thread, a few of each kind at a time. The threads that serve sends stay free.
 pub(crate) fn blocking(
@@ -33,7 +34,7 @@ pub(super) fn computed<T: Send + 'static, W: FnOnce(&Broker) -> Result<T, Frame>
         let reservation = if kind.has_quota() { quota.reserve().await } else { Default::default() };
         let working = broker.clone();
         let work = move || reservation.metered(|| work(&working));
-        broker.quotas.computed(kind, Some(from), work).await.map_err(refusal)?
+        broker.replica.quotas.computed(kind, Some(from), work).await.map_err(refusal)?
     }
 }
 
@@ -42,7 +43,7 @@ pub(crate) async fn long_work<T: Send + 'static>(
     kind: LongWork,
     work: impl FnOnce() -> Result<T, Frame> + Send + 'static,
 ) -> Result<T, Frame> {
-    broker.quotas.computed(kind, None, work).await.map_err(refusal)?
+    broker.replica.quotas.computed(kind, None, work).await.map_err(refusal)?
 }
 
 /// Does work that goes on if the client hangs up. It begins with one of `permits`, because the limits of the connection
@@ -64,13 +65,13 @@ pub(crate) fn declared(
 ) -> Handled {
     let broker = broker.clone();
     later(async move {
-        broker.until_queues_are_complete().await;
-        broker.declare(|settings| decide(&broker, settings)).await.map_err(refusal)?.map(|()| then)
+        broker.replica.until_queues_are_complete().await;
+        broker.topics.declare(|settings| decide(&broker, settings)).await.map_err(refusal)?.map(|()| then)
     })
 }
 
 /// Changes this set's settings, waits for the slaves, and answers `then`.
 pub(crate) fn after(broker: &Arc<Broker>, changes: Vec<Change>, then: Frame) -> Handled {
     let broker = broker.clone();
-    later(async move { broker.change(changes).await.map(|_| then).map_err(refusal) })
+    later(async move { broker.topics.change(changes).await.map(|_| then).map_err(refusal) })
 }

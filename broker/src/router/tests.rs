@@ -36,7 +36,7 @@ impl OldMaster {
         let store_host: std::net::SocketAddr = ([127, 0, 0, 1], 1).into();
         store.seal_tail().expect("a new log");
         store.open_writes(Epoch(1));
-        store.set_confirm_offset(store.append(&[crate::tests::message(TOPIC, "")]).expect("appended").end);
+        store.set_confirm_offset(crate::tests::append(&store, &[crate::tests::message(TOPIC, "")]));
 
         let replica = Arc::new(Published::default());
         replica.publish_role(RoleState { role: Role::Master, master_epoch: Epoch(1), ..RoleState::default() });
@@ -47,10 +47,10 @@ impl OldMaster {
         let client = Client::new(Default::default());
         let (replication, _) = Replication::detached(config.ha(1).expect("valid"), store.clone(), &client, detached);
         let address = store_host.to_string();
-        let parts = messaging::Parts { config, address, store_host, store: store.clone(), replication, catalog };
+        let parts = queues::Parts { config, address, store_host, store: store.clone(), replication, catalog };
         let server = Server::new(parts, Default::default(), client);
-        assert!(server.broker.wait_dispatched(store.max_offset(), DEADLINE).await);
-        server.broker.load_pops(&server.broker.as_master().expect("the master"));
+        assert!(server.broker.replica.wait_dispatched(server.broker.replica.log.end(), DEADLINE).await);
+        server.broker.pops.load_pops(&server.broker.replica.as_master().expect("the master"));
         tokio::spawn(server.forward.clone().run(stop.clone()));
         OldMaster { server, replica, _tasks: stop.drop_guard(), _store: store, _root: root }
     }
@@ -65,7 +65,7 @@ impl OldMaster {
         }
         let slave = Role::Slave { master: successor.as_master() };
         self.replica.publish_role(RoleState { role: slave, master_epoch: Epoch(2), ..RoleState::default() });
-        assert!(self.server.broker.mastership().is_none());
+        assert!(self.server.broker.replica.mastership().is_none());
         // The last request is the first to hear of it.
         let answers = futures_util::future::join_all(waiting.into_iter().rev());
         tokio::time::timeout(DEADLINE, answers).await.expect("answers")
@@ -136,8 +136,7 @@ async fn a_planned_change_waits_for_a_pop_that_has_taken_messages() {
     let mut answer = Box::pin(answered(execute(&master.server, &connection(), pop).expect("readable")));
     assert_eq!(futures_util::FutureExt::now_or_never(&mut answer), None);
     // Without a set, the wait for the slaves ends at once.
-    let passed_on =
-        || futures_util::FutureExt::now_or_never(messaging::waiting::pass_on_progress(&master.server.broker));
+    let passed_on = || futures_util::FutureExt::now_or_never(master.server.broker.pass_on_progress());
     assert_eq!(passed_on(), None);
     drop(answer);
     assert_eq!(passed_on(), Some(()));

@@ -9,21 +9,21 @@ use crate::forward::{ClientRequest, answer_or_repeat};
 use crate::remoting::quirks::late_group;
 use crate::server::Server;
 use bytes::{Bytes, BytesMut};
+use config::error::OperationError;
 use futures_util::TryFutureExt;
-use messaging::clients::ConnectionId;
-use messaging::consume::{
-    self, Commit, CommittedBy, NO_MEMORY, PollResult, Polled, PopRequest, PullCause, PullOutcome, Pulled, check_set,
-};
-use messaging::waiting::GroupQueue;
-use messaging::{Broker, Caller, Eventual, OperationError, Outcome};
+use groups::clients::ConnectionId;
+use groups::{Caller, CommittedBy, GroupQueue, NO_MEMORY, PullCause, PullOutcome, Pulled};
+use messaging::Broker;
 use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
+use pop::{PollResult, Polled, PopRequest, check_set};
 use proto::code::{request, response};
 use proto::forward::repeat_age;
 use proto::header::*;
 use proto::json::from_request;
 use proto::pop::ReceiptHandle;
 use proto::remoting::{Frame, Language};
+use queues::{Commit, Eventual, Outcome};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use store::{GetStatus, MessageBytes};
@@ -65,7 +65,7 @@ impl Caller for Consumer {
 }
 
 // With its header, the answer to a small read has to be one that is always sent.
-const _: () = assert!(consume::SMALL_READ <= node::remoting::SMALL / 2);
+const _: () = assert!(groups::SMALL_READ <= node::remoting::SMALL / 2);
 
 pub(crate) fn caller(connection: &Arc<Connection>) -> Arc<dyn Caller> {
     Arc::new(Consumer(connection.clone(), connection.peer))
@@ -86,7 +86,7 @@ pub(crate) fn pull(server: &Arc<Server>, connection: &Arc<Connection>, command: 
         request.suspend_timeout_millis = request.suspend_timeout_millis.saturating_sub(age as i64).max(0);
         request.sys_flag &= !pull_sys_flag::COMMIT_OFFSET;
     }
-    reply(consume::pull(&server.broker, &caller(connection), headers::read_pull(request)), pulled)
+    reply(server.broker.topics.pull_on_demand(&caller(connection), headers::read_pull(request)), pulled)
 }
 
 fn pulled(pulled: Pulled) -> Frame {
@@ -131,12 +131,12 @@ pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let frame = &request.frame;
     let caller = Arc::new(Consumer(request.connection().clone(), request.born_host()));
     // The client writes this name into its receipt handles.
-    check_set(&server.broker, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
+    check_set(&server.broker.replica, frame.ext.get(BROKER_SET).unwrap_or("")).map_err(refusal)?;
     let pop = match frame.code {
         request::POP_LITE_MESSAGE => headers::read_lite_pop(header(frame)?),
         _ => PopRequest { drops_exhausted: frame.language == Language::JAVA, ..headers::read_pop(header(frame)?) },
     };
-    let popped = server.broker.as_master().and_then(|master| master.pop(&server.broker, caller, pop));
+    let popped = server.broker.pops.pop(caller, pop);
     answer_or_repeat(server, request, popped, polled)
 }
 
@@ -161,7 +161,7 @@ pub(crate) fn notification(server: &Arc<Server>, connection: &Arc<Connection>, c
         header(&command)?;
     let in_order = order == Some(true);
     let pop = PopRequest { group, topic, queue_id, poll_time, born_time, in_order, attempt_id, ..Default::default() };
-    reply(consume::notification(&server.broker, connection.id, pop), notified)
+    reply(server.broker.pops.notification(connection.id, pop), notified)
 }
 
 pub(crate) fn notified(result: PollResult) -> Frame {
@@ -173,7 +173,7 @@ pub(crate) fn notified(result: PollResult) -> Frame {
 pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
     let PeekMessageRequest { consumer_group: group, topic, queue_id, max_msg_nums: max_messages } = header(command)?;
     let pop = PopRequest { group, topic, queue_id, max_messages, ..Default::default() };
-    let (messages, rest_num) = consume::peek(broker, &pop).map_err(refusal)?;
+    let (messages, rest_num) = broker.pops.peek(&pop).map_err(refusal)?;
     let answer = match messages.is_empty() {
         true => refuse(response::PULL_NOT_FOUND, NO_MESSAGE),
         false => found(concatenated(&messages)),
@@ -185,19 +185,19 @@ pub(crate) fn peek(broker: &Broker, command: &Frame) -> HandledNow {
 pub(crate) fn polling_info(broker: &Broker, command: &Frame) -> HandledNow {
     let PollingInfoRequest { consumer_group: group, topic, queue_id } = header(command)?;
     let pop = PopRequest { group, topic, queue_id, ..Default::default() };
-    let polling_num = consume::count_waiting(broker, &pop).map_err(refusal)? as i32;
+    let polling_num = broker.pops.count_waiting(&pop).map_err(refusal)? as i32;
     Ok(success().with_header(&PollingInfoResponse { polling_num }))
 }
 
 /// LITE_SUBSCRIPTION_CTL (200071).
 pub(crate) fn subscribe_lite(broker: &Broker, command: &Frame) -> HandledNow {
-    consume::subscribe_lite(broker, body(command)?).map(|()| success()).map_err(refusal)
+    broker.pops.subscribe_lite(body(command)?).map(|()| success()).map_err(refusal)
 }
 
 /// ACK_MESSAGE (200051).
 pub(crate) fn ack(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let message = headers::read_ack(&request.frame)?;
-    let acknowledged = server.broker.as_master().and_then(|master| master.ack(&server.broker, message));
+    let acknowledged = server.broker.pops.ack(message);
     answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
@@ -207,15 +207,14 @@ pub(crate) fn ack_batch(server: &Arc<Server>, request: ClientRequest) -> Handled
     let size = body.len();
     let read = move || if size == 0 { Ok(Default::default()) } else { from_request(&body).map_err(unreadable) };
     let from = request.connection().source.ip();
-    let acknowledged = server.broker.as_master().and_then(|master| master.ack_batch(&server.broker, from, size, read));
+    let acknowledged = server.broker.pops.ack_batch(from, size, read);
     answer_or_repeat(server, request, acknowledged, |()| success())
 }
 
 /// CHANGE_MESSAGE_INVISIBLETIME (200053).
 pub(crate) fn change_invisible_time(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let (message, time) = headers::read_change(&request.frame)?;
-    let changed =
-        server.broker.as_master().and_then(|master| master.change_invisible_time(&server.broker, message, time));
+    let changed = server.broker.pops.change_invisible_time(message, time);
     answer_or_repeat(server, request, changed, |ReceiptHandle { pop_time, invisible_ms, revive_queue_id }| {
         success().with_header(&ChangeInvisibleTimeResponse { pop_time, invisible_time: invisible_ms, revive_queue_id })
     })
@@ -224,14 +223,14 @@ pub(crate) fn change_invisible_time(server: &Arc<Server>, request: ClientRequest
 /// BATON_RENEW_MESSAGE (31040).
 pub(crate) fn renew(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let (message, time) = headers::read_change(&request.frame)?;
-    let renewed = server.broker.as_master().and_then(|master| master.renew(&server.broker, message, time));
+    let renewed = server.broker.pops.renew(message, time);
     answer_or_repeat(server, request, renewed, |()| success())
 }
 
 /// BATON_DEAD_LETTER (31041).
 pub(crate) fn dead_letter(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let message = headers::read_ack(&request.frame)?;
-    let copied = server.broker.as_master().and_then(|master| master.dead_letter(&server.broker, message));
+    let copied = server.broker.pops.dead_letter(message);
     answer_or_repeat(server, request, copied, |()| success())
 }
 
@@ -240,7 +239,7 @@ pub(crate) fn query_offset(server: &Arc<Server>, connection: &Arc<Connection>, c
     let QueryConsumerOffsetRequest { consumer_group, topic, queue_id, set_zero_if_not_found } = header(&command)?;
     let queue = GroupQueue { group: consumer_group.into(), topic: topic.into(), queue_id };
     let may_begin = set_zero_if_not_found != Some(false);
-    let offset = match consume::query_offset(&server.broker, connection.source.ip(), queue.clone(), may_begin) {
+    let offset = match server.broker.groups.query_offset(connection.source.ip(), queue.clone(), may_begin) {
         Ok(Eventual::Pending(offset)) if may_begin => {
             let connection = connection.clone();
             Ok(Eventual::Pending(Box::pin(offset.inspect_err(move |error| {
@@ -264,6 +263,6 @@ pub(crate) fn update_offset(server: &Arc<Server>, request: ClientRequest) -> Han
     };
     let UpdateConsumerOffsetRequest { consumer_group, topic, queue_id, commit_offset: offset } = header(command)?;
     let committed =
-        consume::update_offset(&server.broker, Commit { group: &consumer_group, topic: &topic, queue_id, offset }, by);
+        server.broker.groups.update_offset(Commit { group: &consumer_group, topic: &topic, queue_id, offset }, by);
     answer_or_repeat(server, request, committed, |()| success())
 }

@@ -2,14 +2,16 @@
 //! process has to execute.
 
 use super::{header, refuse};
-use messaging::consume::{Polled, PopRequest, PoppedMessage, PullRequest, Pulled, TimeChange};
-use messaging::produce::{Accepted, CommitOrRollback, SendRequest, TopicTemplate, TransactionEnd};
+use groups::{PullRequest, Pulled};
+use pop::{Polled, PopRequest, PoppedMessage, TimeChange};
+use produce::{Accepted, SendRequest, TopicTemplate};
 use proto::code::{request, response};
 use proto::header::*;
 use proto::light_queue::LITE_TOPIC_FIELD;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
 use proto::pop::{INIT_MODE_MAX, INIT_MODE_MIN, OffsetInfo, ReceiptHandle};
 use proto::remoting::Frame;
+use transactions::{CommitOrRollback, TransactionEnd};
 
 /// From this version on a client may set its own limit of attempts.
 pub const V3_4_9: i32 = 121;
@@ -23,8 +25,8 @@ pub fn send_header(frame: &Frame) -> Result<SendMessageRequest, HeaderError> {
     }
 }
 
-pub fn read_send(frame: &Frame) -> Result<SendRequest, messaging::OperationError> {
-    let header = send_header(frame).map_err(|error| messaging::OperationError::Failed(error.to_string()))?;
+pub fn read_send(frame: &Frame) -> Result<SendRequest, config::error::OperationError> {
+    let header = send_header(frame).map_err(|error| config::error::OperationError::Failed(error.to_string()))?;
     let is_unit = header.unit_mode == Some(true);
     Ok(SendRequest {
         topic: header.topic,
@@ -79,7 +81,7 @@ pub fn read_end(frame: &Frame) -> Result<TransactionEnd, Frame> {
         topic: header.topic,
         producer_group: header.producer_group,
         half_offset: header.tran_state_table_offset,
-        position: header.commit_log_offset,
+        position: queues::LogOffset::new(header.commit_log_offset),
         decision: match header.commit_or_rollback {
             TRANSACTION_COMMIT => Some(CommitOrRollback::Commit),
             TRANSACTION_ROLLBACK => Some(CommitOrRollback::Rollback),
@@ -100,7 +102,7 @@ pub fn of_end(end: TransactionEnd) -> EndTransactionRequest {
         topic: end.topic,
         producer_group: end.producer_group,
         tran_state_table_offset: end.half_offset,
-        commit_log_offset: end.position,
+        commit_log_offset: end.position.get(),
         commit_or_rollback: match end.decision {
             Some(CommitOrRollback::Commit) => TRANSACTION_COMMIT,
             Some(CommitOrRollback::Rollback) => TRANSACTION_ROLLBACK,

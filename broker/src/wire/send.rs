@@ -1,21 +1,23 @@
 //! Sends: SEND_MESSAGE (10, 310) and SEND_BATCH_MESSAGE (320). Begin with [`pipeline`].
 //!
 //! A send has one way, whoever has passed it on. [`produce::append`] appends it with its neighbours, and they share the
-//! wait for disk and replicas: its [`Confirmation`](produce::Confirmation) ends when `ha/replica/master` has moved the
+//! wait for disk and replicas: its [`Confirmation`](queues::Confirmation) ends when `ha/replica/master` has moved the
 //! confirm offset past them. What this replica cannot append now, or could not confirm, goes to [`forward`].
 
 use super::{answered, headers, refusal, success, with_send_fields};
 use crate::forward::line::Stage;
 use crate::forward::{self, ClientRequest, Forwarding};
 use crate::server::Server;
+use config::error::OperationError;
 use futures_util::FutureExt;
 use futures_util::future::{OptionFuture, join_all};
-use messaging::produce::{self, Accepted, Appended, Durability, Obstacle, PerSend, Prerequisite, SendOrigin, Stored};
-use messaging::{Broker, OperationError};
+use messaging::Broker;
 use node::remoting::{Connection, Reply};
+use produce::{Accepted, Appended, Obstacle, PerSend, Prerequisite, SendOrigin, Stored};
 use proto::code::response;
 use proto::forward::MAY_HAVE_EFFECT;
 use proto::remoting::Frame;
+use queues::Durability;
 use std::sync::Arc;
 
 pub(crate) fn request(connection: &Arc<Connection>, frame: Frame) -> Result<ClientRequest, Frame> {
@@ -52,7 +54,7 @@ pub(crate) fn pipeline(
         Ok((headers::read_send(&request.frame)?, origin))
     };
     let Appended { outcomes, confirmation, mut obstacle } =
-        produce::append(&server.broker, requests[0].hop(), requests.iter().map(read));
+        server.broker.sends.append(requests[0].hop(), requests.iter().map(read));
     let hold = |request| match obstacle.take() {
         Some(Obstacle::Prerequisite(prerequisite)) => after(server, prerequisite, request),
         Some(Obstacle::NotMaster) => forward::hold_refused(server, request),
@@ -103,7 +105,7 @@ pub(crate) fn settled(
 ) -> Reply {
     let broker = &server.broker;
     if !matches!(durability, Ok(Durability::Confirmed | Durability::Deposed)) {
-        produce::expect_retry(broker, request.born_host(), stored.position);
+        broker.sends.expect_retry(request.born_host(), stored.position);
     }
     let with_code = |code, response| Frame { code, ..accepted(broker, response) };
     Reply::Now(match durability {

@@ -76,6 +76,6 @@
   what: a successor acknowledges messages to a topic that the next master lacks
   test: metadata_follows::a_successor_takes_no_message_for_a_topic_that_another_member_lacks
   edits:
-    - file: broker/messaging/src/settings/change.rs
+    - file: broker/topics/src/change.rs
       sound: self.catalog.is_inheritance_replicated(epoch)
       faulty: 'true'

@@ -29,7 +29,7 @@
   what: dead letters expire with their file
   test: remoting::tests::unread::dead_letters_stay_once_and_keep_no_file
   edits:
-    - file: broker/messaging/src/waiting/dead_letters.rs
+    - file: broker/retries/src/dead_letters.rs
       sound: is_read(&topic)
       faulty: 'true'
 
@@ -37,7 +37,7 @@
   what: a pull moves a group past expired messages without a word
   test: remoting::tests::unread::a_group_whose_messages_have_expired_keeps_nothing_and_is_reported_when_it_returns
   edits:
-    - file: broker/messaging/src/consume/pull.rs
+    - file: broker/groups/src/pull.rs
       sound: '!found.gaps.is_empty()'
       faulty: 'false'
 
@@ -45,7 +45,7 @@
   what: a group that was created ahead skips what came before its first consumer
   test: remoting::tests::new_groups::a_group_gets_all_since_its_creation_however_late_its_first_consumer_comes
   edits:
-    - file: broker/messaging/src/consume/new_groups.rs
+    - file: broker/groups/src/new_groups.rs
       sound: created.min(lately)
       faulty: lately.max(created.min(lately))
 
@@ -53,7 +53,7 @@
   what: a group skips the beginning of a topic that it subscribed to before the topic existed
   test: remoting::tests::new_groups::a_group_gets_all_of_a_topic_that_it_has_subscribed_to_before_it_existed
   edits:
-    - file: broker/messaging/src/consume/new_groups.rs
+    - file: broker/groups/src/new_groups.rs
       sound: '!wants_last_offset(consumer)'
       faulty: 'true'
 
@@ -61,7 +61,7 @@
   what: a consumer passes messages that only another member of its group wants
   test: remoting::tests::filters::a_pull_stops_at_a_message_that_only_another_member_wants
   edits:
-    - file: broker/messaging/src/consume/other_members.rs
+    - file: broker/groups/src/other_members.rs
       sound: '!self.differ()'
       faulty: 'true'
 
@@ -69,7 +69,7 @@
   what: a pop that does not wait misses the message that was just acknowledged
   test: remoting::tests::pop::a_pop_that_does_not_wait_finds_the_message_that_was_just_acknowledged
   edits:
-    - file: broker/messaging/src/consume/pop.rs
+    - file: broker/pop/src/request.rs
       sound: broker.undispatched()
       faulty: None::<i64>
 
@@ -77,7 +77,7 @@
   what: an object that is sent again on purpose is stored once, and each send gets SEND_OK
   test: remoting::tests::repeats::one_object_that_is_sent_a_hundred_times_is_stored_as_often
   edits:
-    - file: broker/messaging/src/produce/deduplication/answered.rs
+    - file: broker/produce/src/deduplication/answered.rs
       sound: '!has_answer || is_overdue'
       faulty: has_answer || !is_overdue || true
 

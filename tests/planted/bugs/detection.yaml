@@ -28,7 +28,7 @@
   what: a master with a lease from a deposed leader moves a consumer's offset back (S5)
   test: suspicion::a_master_moves_no_consumer_back_on_a_lease_that_is_older_than_the_pull
   edits:
-    - file: broker/messaging/src/consume/pull.rs
+    - file: broker/groups/src/pull.rs
       sound: '!broker.replication.was_master_at(self.arrived)'
       faulty: 'false'
 

@@ -4,7 +4,7 @@
   what: a deposed master's send counts as stored, because an equal one before it is (S3)
   test: remoting::tests::relayed_repeats::a_deposed_masters_send_is_not_taken_for_the_twin_before_it
   edits:
-    - file: broker/messaging/src/produce/deduplication.rs
+    - file: broker/produce/src/deduplication.rs
       sound: 'first.begin..first.end.min(kept_to)'
       faulty: '0..first.end.min(kept_to)'
 
@@ -52,7 +52,7 @@
   what: a send is acknowledged with the record of the same message in another queue
   test: remoting::tests::relayed_repeats::another_time_body_or_queue_makes_another_send
   edits:
-    - file: broker/messaging/src/produce/deduplication.rs
+    - file: broker/produce/src/deduplication.rs
       sound: 'message.queue_id != record.queue_id'
       faulty: 'message.queue_id < -1'
 
@@ -60,7 +60,7 @@
   what: a send that names another broker set creates its topic, and is acknowledged
   test: remoting::tests::traffic::a_send_that_names_another_broker_set_is_stored_but_creates_no_topic
   edits:
-    - file: broker/messaging/src/produce/send/checked.rs
+    - file: broker/produce/src/send/checked.rs
       sound: '&self.request.broker_set'
       faulty: '""'
 
@@ -117,7 +117,7 @@
   what: a master refuses the commits that it has held, in the moment before its role changes
   test: planned_change::commits_that_meet_a_switchover_go_to_the_new_master
   edits:
-    - file: broker/messaging/src/append.rs
+    - file: broker/queues/src/writer.rs
       sound: 'matches!(self.replication.admit(), Err(Refusal::NotMaster(_)))'
       faulty: 'false'
 
@@ -175,7 +175,7 @@
   what: the sends of one read are acknowledged when the first is copied (S3)
   test: remoting::tests::pipelines::the_copy_of_the_first_message_acknowledges_no_later_one
   edits:
-    - file: broker/messaging/src/produce/send.rs
+    - file: broker/produce/src/send.rs
       sound: 'confirmation.end.max(end)'
       faulty: 'confirmation.end.min(end)'
 
@@ -183,7 +183,7 @@
   what: after a repeated change of the invisible time an acknowledgement is answered and ignored
   test: waiting::pop::queue::tests::a_change_of_the_time_can_be_repeated_and_keeps_the_handle
   edits:
-    - file: broker/messaging/src/waiting/pop/queue/receipts.rs
+    - file: broker/pop/src/queue/receipts.rs
       sound: pop_time.max(receipt.pop_time)
       faulty: pop_time.max(changed.pop_time)
 
@@ -191,7 +191,7 @@
   what: a send in doubt is acknowledged with the record of an equal one, and never stored
   test: proxy::a_send_in_doubt_is_not_taken_for_an_equal_one_by_a_proxy_or_a_slave
   edits:
-    - file: broker/messaging/src/produce/deduplication.rs
+    - file: broker/produce/src/deduplication.rs
       sound: 'mark.earlier_twins as usize'
       faulty: '0'
 

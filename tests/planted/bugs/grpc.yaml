@@ -71,7 +71,7 @@
   what: a repeated ordered receive gets other messages, and its queue stands
   test: grpc::tests::sessions::a_repeated_receive_gets_the_lost_batch_whatever_else_is_waiting
   edits:
-    - file: broker/messaging/src/consume/pop/read.rs
+    - file: broker/pop/src/request/read.rs
       sound: table.batches_of_attempt(&topics, &self.from.group, &self.order)
       faulty: Vec::new()
 
@@ -79,7 +79,7 @@
   what: a receive that its client has given up takes the batch of its successor
   test: grpc::tests::sessions::a_waiting_receive_does_not_take_over_the_batch_of_one_with_the_same_attempt_id
   edits:
-    - file: broker/messaging/src/consume/pop.rs
+    - file: broker/pop/src/request.rs
       sound: '!self.request.is_continued'
       faulty: 'true'
 
@@ -112,7 +112,7 @@
   what: a successor renews a message whose acknowledgement was lost with the old master
   test: remoting::tests::pop::a_successor_does_not_renew_what_may_have_been_acknowledged_at_the_old_master
   edits:
-    - file: broker/messaging/src/consume/receipts.rs
+    - file: broker/pop/src/receipts.rs
       sound: time.needs_issuer
       faulty: 'false'
 
@@ -185,7 +185,7 @@
   what: a message is delivered while an earlier one of its group waits in another queue
   test: sets::a_message_waits_for_the_earlier_ones_of_its_group_in_another_queue
   edits:
-    - file: broker/messaging/src/consume/pop/read.rs
+    - file: broker/pop/src/request/read.rs
       sound: self.barrier(broker, &queue).unwrap_or(i64::MAX)
       faulty: i64::MAX
 
@@ -217,7 +217,7 @@
   what: the rights for one topic end a transaction of another
   test: grpc::tests::producing::a_transaction_is_ended_only_in_its_own_topic
   edits:
-    - file: broker/messaging/src/produce/end_transaction.rs
+    - file: broker/transactions/src/end.rs
       sound: real_topic != request.topic.as_deref()
       faulty: 'false'
 
@@ -241,6 +241,6 @@
   what: a replica renews a message whose failure its consumer has reported at another
   test: remoting::tests::pop::no_renewal_replaces_the_time_that_a_consumer_has_chosen
   edits:
-    - file: broker/messaging/src/waiting/pop/queue/receipts.rs
+    - file: broker/pop/src/queue/receipts.rs
       sound: was_chosen && !changed.is_timed_by_consumer
       faulty: was_chosen && false

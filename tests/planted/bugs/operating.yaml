@@ -63,7 +63,7 @@
     - file: broker/src/lib.rs
       sound: from > to
       faulty: 'false'
-    - file: broker/messaging/src/waiting/delay/level.rs
+    - file: broker/timers/src/delay/level.rs
       after: let Some((min, max)) = bounds else
       sound: unread
       faulty: None::<i64>
@@ -80,7 +80,7 @@
   what: a consumer offset beyond its queue's end is kept
   test: remoting::tests::settings::an_offset_beyond_the_end_of_its_queue_is_kept_as_the_end
   edits:
-    - file: broker/messaging/src/consume/commit.rs
+    - file: broker/groups/src/commit.rs
       sound: offset.min(end + coming)
       faulty: offset
 
@@ -279,7 +279,7 @@
   what: waiting pulls each keep a copy of a large subscription
   test: clients::subscriptions::tests::pulls_share_the_codes_of_their_subscription
   edits:
-    - file: broker/messaging/src/clients/subscriptions.rs
+    - file: broker/groups/src/clients/subscriptions.rs
       sound: 'self.tags.get_or_init(|| TagFilter::parse(&self.data.sub_string)).clone()'
       faulty: 'TagFilter::parse(&self.data.sub_string)'
 
@@ -287,7 +287,7 @@
   what: a waiting pull passes messages that its consumer has subscribed to meanwhile
   test: remoting::tests::filters::a_waiting_pull_does_not_pass_what_a_new_subscription_wants
   edits:
-    - file: broker/messaging/src/consume/pull.rs
+    - file: broker/groups/src/pull.rs
       sound: '!Arc::ptr_eq(&it.to, own)'
       faulty: 'it.version < 0'
 
@@ -505,7 +505,7 @@
   what: a successor whose clock is seconds behind delivers delayed messages hours early
   test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/messaging/src/waiting/delay/level.rs
+    - file: broker/timers/src/delay/level.rs
       sound: 'CLOCK_SKEW_MS.max(delay)'
       faulty: 'CLOCK_SKEW_MS'
 
@@ -653,7 +653,7 @@
   what: a new group reads days of history because another broker set does not answer
   test: remoting::tests::new_groups::beside_an_undeclared_set_a_new_group_reads_a_young_history_and_no_other
   edits:
-    - file: broker/messaging/src/consume/new_groups.rs
+    - file: broker/groups/src/new_groups.rs
       sound: 'warm_beginning(&broker.store, queue).is_some()'
       faulty: 'true'
 
@@ -661,7 +661,7 @@
   what: a running consumer skips a new topic's first messages after an outage
   test: remoting::tests::new_groups::a_consumer_that_returns_after_an_outage_gets_what_came_just_before_it
   edits:
-    - file: broker/messaging/src/consume/new_groups.rs
+    - file: broker/groups/src/new_groups.rs
       sound: 'outage.into_iter()'
       faulty: 'None.into_iter()'
 
@@ -750,7 +750,7 @@
   what: producers write to queues that nobody reads
   test: remoting::tests::slips::no_change_of_a_topic_hides_a_queue_that_has_or_gets_unread_messages
   edits:
-    - file: broker/messaging/src/settings/unread.rs
+    - file: broker/topics/src/unread.rs
       sound: 'write > read'
       faulty: 'false'
 
@@ -766,7 +766,7 @@
   what: a consumer is moved past the messages that are being undeleted
   test: remoting::tests::undeleted_topics::an_undeletion_that_was_begun_is_finished_by_the_next_process
   edits:
-    - file: broker/messaging/src/consume/pull/check.rs
+    - file: broker/groups/src/pull/check.rs
       sound: 'broker.check_undeleted(&settings, &topic)'
       faulty: 'Ok::<(), OperationError>(())'
 
@@ -774,7 +774,7 @@
   what: the messages of a deleted topic expire while its deletion can be undone
   test: remoting::tests::undeleted_topics::the_log_keeps_the_unread_messages_of_a_deleted_topic_for_the_time_that_was_promised
   edits:
-    - file: broker/messaging/src/settings/undeletions.rs
+    - file: broker/messaging/src/undeletions.rs
       sound: 'now_ms < it.kept_until'
       faulty: 'now_ms < 0'
 

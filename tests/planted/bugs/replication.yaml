@@ -20,7 +20,7 @@
   what: what a delay level got after it began anew is never delivered
   test: waiting::delay::level::tests::what_a_queue_that_began_anew_got_meanwhile_is_not_skipped
   edits:
-    - file: broker/messaging/src/waiting/delay/level.rs
+    - file: broker/timers/src/delay/level.rs
       sound: Next::Clamp(first)
       faulty: Next::Clamp(max)
 

@@ -4,7 +4,7 @@
   what: the rollback of a lost transaction ends another one at its place
   test: remoting::tests::transactions::the_end_of_a_transaction_that_an_old_master_has_lost_ends_no_other
   edits:
-    - file: broker/messaging/src/produce/end_transaction.rs
+    - file: broker/transactions/src/end.rs
       sound: names_another(request, &half)
       faulty: 'false'
 
@@ -12,7 +12,7 @@
   what: the commit of a transaction that was given up delivers nothing
   test: remoting::tests::transactions::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
   edits:
-    - file: broker/messaging/src/waiting/transactions/open.rs
+    - file: broker/transactions/src/open.rs
       sound: half.original.into_iter().collect()
       faulty: Vec::new()
 
@@ -20,7 +20,7 @@
   what: a new master answers success to a commit of what was given up
   test: remoting::tests::transactions::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
   edits:
-    - file: broker/messaging/src/produce/end_transaction.rs
+    - file: broker/transactions/src/end.rs
       sound: 'transactions::may_be_given_up(broker, request.position)'
       faulty: 'false'
 
@@ -28,7 +28,7 @@
   what: a half message that the disk has changed gets a new checksum
   test: remoting::tests::transactions::a_prepared_message_that_the_disk_has_changed_is_not_committed_as_it_is
   edits:
-    - file: broker/messaging/src/produce/end_transaction.rs
+    - file: broker/transactions/src/end.rs
       after: impl Mastership
       sound: broker.store.intact_record_at(request.position)
       faulty: broker.store.record_at(request.position)
@@ -37,7 +37,7 @@
   what: what looks like a half message inside a body ends a transaction
   test: remoting::tests::transactions::what_looks_like_a_half_message_in_a_body_ends_nothing
   edits:
-    - file: broker/messaging/src/produce/end_transaction.rs
+    - file: broker/transactions/src/end.rs
       sound: '!open.is_at(half_offset, request.position)'
       faulty: 'false'
 
@@ -45,7 +45,7 @@
   what: a successor delivers a timer that was moved behind its recall
   test: waiting::timers::schedule::tests::a_timer_that_was_moved_behind_its_recall_stays_recalled_for_a_successor
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule.rs
+    - file: broker/timers/src/wheel/schedule.rs
       sound: '!self.first_waiting_due().is_some_and(recalls)'
       faulty: 'true'
 
@@ -53,7 +53,7 @@
   what: a timer that came while a clock was ahead is recalled with success
   test: remoting::tests::timers::what_may_have_been_delivered_too_early_cannot_be_recalled
   edits:
-    - file: broker/messaging/src/produce/recall.rs
+    - file: broker/timers/src/recall.rs
       sound: timers.may_have_delivered(handle.due, latest)
       faulty: 'false'
 
@@ -69,7 +69,7 @@
   what: delayed messages come at once if their level was shortened
   test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/messaging/src/waiting/delay/level.rs
+    - file: broker/timers/src/delay/level.rs
       sound: stored().is_none_or(|it| it > latest)
       faulty: 'true'
 
@@ -77,7 +77,7 @@
   what: delayed messages come at once if the new master's clock is behind
   test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/messaging/src/waiting/delay/level.rs
+    - file: broker/timers/src/delay/level.rs
       sound: now.saturating_add(skew)
       faulty: now
 
@@ -85,7 +85,7 @@
   what: what an earlier master handed out in order never comes again
   test: waiting::pop::table::tests::what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue
   edits:
-    - file: broker/messaging/src/waiting/pop/queue.rs
+    - file: broker/pop/src/queue.rs
       after: fn keep_order(
       sound: '!self.is_orderly()'
       faulty: 'false'
@@ -110,7 +110,7 @@
   what: a commit ends a reset although the group never went back
   test: remoting::tests::resets::a_consumer_that_reads_ahead_follows_a_reset_to_the_offset_that_it_commits
   edits:
-    - file: broker/messaging/src/consume/offsets.rs
+    - file: broker/groups/src/offsets.rs
       sound: by != CommittedBy::Pull
       faulty: 'false'
 
@@ -126,7 +126,7 @@
   what: a deletion that is finished late takes the messages of later masters
   test: remoting::tests::settings::a_deletion_that_is_finished_late_leaves_the_messages_of_later_epochs
   edits:
-    - file: broker/messaging/src/settings/deletions.rs
+    - file: broker/messaging/src/deletions.rs
       sound: end_of_epoch(broker, removed_in)
       faulty: None::<Offset>
 
@@ -142,7 +142,7 @@
   what: nobody finishes a deletion that an earlier process has begun
   test: remoting::tests::settings::a_deletion_that_was_begun_is_finished_by_the_next_process
   edits:
-    - file: broker/messaging/src/settings/deletions.rs
+    - file: broker/messaging/src/deletions.rs
       sound: marked.is_empty()
       faulty: 'true'
 
@@ -166,7 +166,7 @@
   what: a slave that cannot read a queue does not send its consumers to the master
   test: consume::pull_decision::tests::only_a_master_that_knows_its_queues_moves_a_consumer_back
   edits:
-    - file: broker/messaging/src/consume/pull_decision.rs
+    - file: broker/groups/src/pull/decision.rs
       sound: slave && master_may_have(status)
       faulty: slave && master_may_have(status) && status != GetStatus::OffsetFoundNull
 
@@ -174,7 +174,7 @@
   what: a client that has subscribed to a new lite topic gets only the last of its first messages
   test: remoting::tests::light_queues::a_client_gets_the_messages_of_its_lite_topics_in_order
   edits:
-    - file: broker/messaging/src/consume/pop/lite.rs
+    - file: broker/pop/src/request/lite.rs
       after: no queue to keep an offset for.
       sound: 'false'
       faulty: 'true'
@@ -191,7 +191,7 @@
   what: what a RocketMQ broker has popped before a pause of hours never comes again
   test: waiting::pop::revive::tests::a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it
   edits:
-    - file: broker/messaging/src/waiting/pop/revive.rs
+    - file: broker/pop/src/revive.rs
       sound: wall_ms().saturating_sub(it.pop_time)
       faulty: '0'
 
@@ -199,7 +199,7 @@
   what: pulls store offsets for light queues that do not exist, until no slave can copy the table
   test: remoting::tests::light_queues::a_pull_stores_no_offset_for_a_light_queue_that_does_not_exist
   edits:
-    - file: broker/messaging/src/consume/pull.rs
+    - file: broker/groups/src/pull.rs
       sound: '!broker.has_queue(topic, *queue_id)'
       faulty: 'false'
 
@@ -207,7 +207,7 @@
   what: a timer that was stored while the clock was far ahead keeps every later file of the log
   test: waiting::timers::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule.rs
+    - file: broker/timers/src/wheel/schedule.rs
       sound: stored > now.saturating_add(MISDATED_MS)
       faulty: 'false'
 
@@ -239,7 +239,7 @@
   what: a transaction is given up although its producer has committed it at each check
   test: remoting::tests::transactions::a_commit_that_the_broker_cannot_store_uses_up_no_check
   edits:
-    - file: broker/messaging/src/waiting/transactions/claims.rs
+    - file: broker/transactions/src/claims.rs
       sound: 'open.forget_checks(half_offset)'
       faulty: '()'
 
@@ -255,7 +255,7 @@
   what: a successor skips late timers that did not fit the memory
   test: waiting::timers::schedule::tests::late_timers_that_do_not_fit_the_memory_are_not_passed_either
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule.rs
+    - file: broker/timers/src/wheel/schedule.rs
       sound: 'self.complete_to().is_some_and(|it| it < delivered)'
       faulty: 'false'
 
@@ -279,7 +279,7 @@
   what: a group that pops begins at the end of a queue that was added while it was away
   test: remoting::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
   edits:
-    - file: broker/messaging/src/consume/pop/read.rs
+    - file: broker/pop/src/request/read.rs
       sound: 'broker.queues.get(topic, *queue_id).first()'
       faulty: 'broker.queues.get(topic, *queue_id).end()'
 
@@ -287,7 +287,7 @@
   what: a deletion that is finished late deletes what a light queue has got since
   test: remoting::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
   edits:
-    - file: broker/messaging/src/settings/deletions.rs
+    - file: broker/messaging/src/deletions.rs
       after: removed_in).into_iter().chain(
       sound: at_removal
       faulty: None::<Offset>
@@ -312,7 +312,7 @@
   what: expired messages in flight use up the limit of all groups
   test: waiting::pop::table::tests::what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_is_deleted
   edits:
-    - file: broker/messaging/src/waiting/pop/table.rs
+    - file: broker/pop/src/table.rs
       sound: 'entry.queue.committed() >= first'
       faulty: 'true'
 
@@ -328,7 +328,7 @@
   what: a consumer fills the memory with acknowledgements of an earlier master
   test: waiting::pop::table::tests::what_is_acknowledged_before_it_is_handed_out_has_a_limit_for_all_queues
   edits:
-    - file: broker/messaging/src/waiting/pop/table.rs
+    - file: broker/pop/src/table.rs
       sound: 'self.done_ahead < MOST_DONE_AHEAD_IN_ALL.get()'
       faulty: 'true'
 
@@ -336,7 +336,7 @@
   what: the newest messages in flight of a busy RocketMQ master never come again
   test: waiting::pop::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
   edits:
-    - file: broker/messaging/src/waiting/pop/checkpoints.rs
+    - file: broker/pop/src/revive/checkpoints.rs
       sound: 'self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it)'
       faulty: 'false'
 
@@ -344,7 +344,7 @@
   what: a timer that the disk has lost keeps the whole log until it is due
   test: remoting::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
   edits:
-    - file: broker/messaging/src/waiting/timers/advance.rs
+    - file: broker/timers/src/wheel/advance.rs
       sound: 'matches!(broker.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None))'
       faulty: 'false'
 
@@ -352,7 +352,7 @@
   what: an acting slave moves consumers past messages that only its master has
   test: acting::a_slave_delivers_to_another_master_and_gives_the_progress_back
   edits:
-    - file: broker/messaging/src/consume/pull.rs
+    - file: broker/groups/src/pull.rs
       sound: 'ReadAuthority::Slave'
       faulty: 'master_authority(broker)'
 
@@ -368,7 +368,7 @@
   what: a stopped group is not owed what a new broker set gets meanwhile
   test: sets::a_stopped_group_is_owed_the_messages_of_a_further_set
   edits:
-    - file: broker/messaging/src/consume/new_groups.rs
+    - file: broker/groups/src/new_groups.rs
       sound: 'reads_elsewhere_since(broker, settings, group, topic)'
       faulty: 'None::<i64>'
 
@@ -376,7 +376,7 @@
   what: of two moved timers with one unique key only the first is delivered
   test: remoting::tests::timers::copies_of_timers_that_differ_only_in_their_bodies_all_come
   edits:
-    - file: broker/messaging/src/waiting/timers/delivery.rs
+    - file: broker/timers/src/wheel/delivery.rs
       sound: 'timer.body_crc'
       faulty: '0'
 
@@ -400,7 +400,7 @@
   what: waiting pops of many lite topics take gigabytes
   test: waiting::pop::waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
   edits:
-    - file: broker/messaging/src/waiting/pop/waiting_pops.rs
+    - file: broker/pop/src/waiting_pops.rs
       sound: 'retry_topics.len() > FEW_TOPICS'
       faulty: 'false'
 
@@ -408,7 +408,7 @@
   what: after a million moved timers a recalled one is delivered
   test: waiting::timers::schedule::ended::tests::copies_leave_room_for_recalls
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule/ended.rs
+    - file: broker/timers/src/wheel/schedule/ended.rs
       sound: 'self.has_room()'
       faulty: 'true'
 
@@ -416,7 +416,7 @@
   what: a replica without the progress of the timers deletes those that wait
   test: remoting::tests::timers::a_slave_keeps_timers_of_whose_progress_it_knows_nothing
   edits:
-    - file: broker/messaging/src/waiting/timers/advance.rs
+    - file: broker/timers/src/wheel/advance.rs
       sound: 'read_to == 0'
       faulty: 'false'
 
@@ -432,7 +432,7 @@
   what: a popped message that a RocketMQ master could not copy to the retry topic never comes again
   test: waiting::pop::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
   edits:
-    - file: broker/messaging/src/waiting/pop/checkpoints.rs
+    - file: broker/pop/src/revive/checkpoints.rs
       sound: 'finished.contains(&it.0)'
       faulty: 'finished.iter().any(|done| done.0 == it.0.0)'
 
@@ -440,7 +440,7 @@
   what: a commit that no slave has is answered with success
   test: remoting::tests::transactions::a_commit_succeeds_only_when_the_slave_has_it
   edits:
-    - file: broker/messaging/src/produce/end_transaction.rs
+    - file: broker/transactions/src/end.rs
       sound: 'broker.log_confirmed().await'
       faulty: 'Ack::Acknowledged'
 
@@ -448,7 +448,7 @@
   what: moved timers with one id and different user properties are delivered once
   test: waiting::timers::schedule::ended::tests::a_copy_replaces_its_own_timer_only
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule/ended.rs
+    - file: broker/timers/src/wheel/schedule/ended.rs
       sound: '!is_added(name)'
       faulty: 'is_added(name) && name.is_empty()'
 
@@ -456,7 +456,7 @@
   what: the successor in a planned change lacks the last offsets, and delivers delayed messages again
   test: delayed::a_switchover_repeats_no_delivery_and_keeps_the_last_offset
   edits:
-    - file: broker/messaging/src/waiting/hand_over.rs
+    - file: broker/queues/src/hand_over.rs
       after: pub async fn pass_on_progress
       sound: broker.mastership()
       faulty: None
@@ -465,7 +465,7 @@
   what: the successor in a planned change has a pop without an answer, so its messages stay invisible
   test: router::tests::a_planned_change_waits_for_a_pop_that_has_taken_messages
   edits:
-    - file: broker/messaging/src/consume/pop/read.rs
+    - file: broker/pop/src/request/read.rs
       sound: popped.has_messages().then_some(permit)
       faulty: Some(permit).filter(|_| false)
 
@@ -473,7 +473,7 @@
   what: a slave deletes the expired file of a transaction that is open on its master
   test: left_behind::a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open
   edits:
-    - file: broker/messaging/src/waiting/transactions.rs
+    - file: broker/transactions/src/scan.rs
       sound: 'broker.queues.get(TRANS_HALF_TOPIC, 0).bounds()'
       faulty: 'broker.queues.get(TRANS_HALF_TOPIC, 0).bounds().filter(|_| broker.is_master())'
 
@@ -481,7 +481,7 @@
   what: a producer drops checks, and their transactions are never decided
   test: waiting::transactions::check_window::tests::a_producer_gets_more_checks_after_an_answer_or_after_a_while
   edits:
-    - file: broker/messaging/src/waiting/transactions/check_window.rs
+    - file: broker/transactions/src/check_window.rs
       sound: 'checks.len() < WINDOW.get()'
       faulty: 'true'
 
@@ -489,7 +489,7 @@
   what: a transaction is given up although no producer has answered
   test: remoting::tests::transactions::no_transaction_is_given_up_while_its_producer_is_silent
   edits:
-    - file: broker/messaging/src/waiting/transactions.rs
+    - file: broker/transactions/src/scan.rs
       sound: 'open.asked(due.half_offset, policy, wall_ms())'
       after: 'Ok(true) =>'
       faulty: '{ open.answered(due.half_offset); open.asked(due.half_offset, policy, wall_ms()) }'
@@ -498,7 +498,7 @@
   what: a master that is elected again skips a timer whose delivery it has cut
   test: waiting::timers::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule.rs
+    - file: broker/timers/src/wheel/schedule.rs
       sound: 'std::mem::take(&mut self.ended).only_recalls()'
       faulty: 'std::mem::take(&mut self.ended)'
 
@@ -514,7 +514,7 @@
   what: a master that creates no groups refuses the popped messages of an acting slave
   test: acting::popped_messages_go_only_to_a_master_that_has_their_topic
   edits:
-    - file: broker/messaging/src/produce/send/pop_retry.rs
+    - file: broker/produce/src/send/pop_retry.rs
       sound: "group_of(retry).is_some_and(is_group)"
       faulty: "true"
 
@@ -522,7 +522,7 @@
   what: a master takes a popped message into a retry topic that its pops do not read
   test: remoting::tests::pop::a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it
   edits:
-    - file: broker/messaging/src/produce/send/pop_retry.rs
+    - file: broker/produce/src/send/pop_retry.rs
       sound: "retry_topics(broker, group, popped).contains(retry)"
       faulty: "true"
 
@@ -530,7 +530,7 @@
   what: new timers and recalls are not seen while more than a million timers are read again
   test: waiting::timers::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
   edits:
-    - file: broker/messaging/src/waiting/timers/schedule.rs
+    - file: broker/timers/src/wheel/schedule.rs
       after: fn next(&self
       sound: self.next.max(min)
       faulty: 'if self.again.is_empty() { self.next.max(min) } else { i64::MAX }'
@@ -547,7 +547,7 @@
   what: a client acknowledges for the broker's own group, and a new master skips an open transaction
   test: remoting::tests::pop::a_batch_of_acknowledgements_and_wrong_requests_get_rocketmqs_codes
   edits:
-    - file: broker/messaging/src/consume/receipts.rs
+    - file: broker/pop/src/receipts.rs
       sound: is_brokers_group(group)
       faulty: 'false'
 
@@ -555,7 +555,7 @@
   what: an open transaction keeps its file for ever
   test: remoting::tests::transactions::a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed
   edits:
-    - file: broker/messaging/src/waiting/transactions/open.rs
+    - file: broker/transactions/src/open.rs
       sound: 'now.abs_diff(it.stored) >= policy.longest_stay_ms.unsigned_abs()'
       faulty: 'now < 0 && policy.longest_stay_ms < it.stored'
 
@@ -563,7 +563,7 @@
   what: a group gets the retries of another one whose retry topic has the same name
   test: remoting::tests::retry_topics::groups_whose_retry_topics_have_one_name_get_only_their_own_retries
   edits:
-    - file: broker/messaging/src/waiting/pop/message.rs
+    - file: broker/pop/src/message.rs
       sound: 'owner != group'
       faulty: 'false'
 
@@ -571,7 +571,7 @@
   what: a group that begins to pop never gets its earlier retries
   test: remoting::tests::retry_topics::a_group_that_begins_to_pop_gets_what_it_has_failed_at_while_it_pulled
   edits:
-    - file: broker/messaging/src/waiting/retry_transfer.rs
+    - file: broker/messaging/src/retry_transfer.rs
       sound: 'subscribes(&pulled) == Some(true)'
       faulty: 'true'
 
@@ -579,7 +579,7 @@
   what: a group that begins to pull never gets its earlier retries
   test: remoting::tests::retry_topics::a_group_that_begins_to_pull_gets_what_it_has_failed_at_while_it_popped
   edits:
-    - file: broker/messaging/src/waiting/retry_transfer.rs
+    - file: broker/messaging/src/retry_transfer.rs
       sound: 'subscribes(topic) != Some(false)'
       faulty: 'false'
 
@@ -587,7 +587,7 @@
   what: Java's popping consumer gets a message that it would drop
   test: remoting::tests::retry_topics::a_message_that_javas_consumer_would_drop_becomes_a_dead_letter
   edits:
-    - file: broker/messaging/src/consume/pop/exhausted.rs
+    - file: broker/pop/src/request/exhausted.rs
       sound: '!self.request.drops_exhausted'
       faulty: 'true'
 
@@ -595,7 +595,7 @@
   what: a message that is sent on keeps its old marks
   test: remoting::tests::sent_on::a_message_that_is_sent_on_is_a_new_one
   edits:
-    - file: broker/messaging/src/produce/send/given.rs
+    - file: broker/produce/src/send/given.rs
       sound: '!pairs.names().any(is_trace)'
       faulty: 'true'
 
@@ -603,7 +603,7 @@
   what: a hook's property on a batch reaches no message
   test: remoting::tests::sent_on::each_message_of_a_batch_gets_what_a_hook_has_set_on_the_batch
   edits:
-    - file: broker/messaging/src/produce/send/given.rs
+    - file: broker/produce/src/send/given.rs
       sound: 'properties::get(own, name).is_none()'
       faulty: 'name.is_empty()'
 
@@ -611,6 +611,6 @@
   what: only one ordered member of a broadcasting group gets messages
   test: remoting::tests::consumers::each_member_of_a_broadcasting_group_gets_the_lock_of_a_queue
   edits:
-    - file: broker/messaging/src/clients/consumers.rs
+    - file: broker/groups/src/clients/consumers.rs
       sound: 'data.message_model == BROADCASTING'
       faulty: 'false'

@@ -160,10 +160,9 @@ mod tests {
             let word = |it: char| if it.is_uppercase() { format!("_{}", it.to_lowercase()) } else { it.to_string() };
             key.chars().map(word).collect::<String>()
         };
-        let old_value = |key: &&str| format!("broker.config.{}", snake_case(key));
-        let old_values: Vec<String> = READ_ANEW.iter().map(old_value).collect();
-        let (mut folders, mut read) =
-            (["../messaging/src", "../src"].map(|it| Path::new(env!("CARGO_MANIFEST_DIR")).join(it)).to_vec(), 0);
+        let of_key = |key: &&str| ["broker", "replica"].map(|owner| format!("{owner}.config.{}", snake_case(key)));
+        let old_values: Vec<String> = READ_ANEW.iter().flat_map(of_key).collect();
+        let (mut folders, mut read) = (vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("..")], 0);
         while let Some(folder) = folders.pop() {
             for path in std::fs::read_dir(folder).expect("a folder").map(|it| it.expect("an entry").path()) {
                 if path.is_dir() {

@@ -1,16 +1,16 @@
 //! Changes the catalog's list of packs. Only a master does that.
 
 use super::plan::Keepers;
-use crate::broker::Broker;
-use crate::consume::unread::{UnreadMessages, is_reader};
-use crate::disk_space;
-use crate::error::ChangeError;
-use crate::mastership::Mastership;
+use crate::Broker;
+use crate::unread::UnreadMessages;
 use catalog::holds::lower;
 use catalog::{CatalogError, NotReplicated, Pack, PackState, PackTable, attributes};
+use config::disk_space;
+use config::error::ChangeError;
+use groups::is_reader;
 use proto::Offset;
 use proto::topic::DLQ_PREFIX;
-use queues::expires_unread;
+use queues::{Mastership, expires_unread};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -36,9 +36,9 @@ pub fn change(
 
 /// Returns the list once this replica's disk has it. On a master, each possible successor has it then, too.
 pub async fn secure(broker: &Broker) -> Result<PackTable, ChangeError> {
-    let mastership = broker.own_mastership();
+    let mastership = broker.replica.own_mastership();
     let table = broker.queues.pack_table();
-    let version = mastership.as_ref().map(|it| it.publish());
+    let version = mastership.as_ref().map(|it| broker.publish(it));
     let flushed = async { broker.store.wait_flushed(broker.store.max_offset()).await.is_ok() };
     if !broker.catalog.save_offsets(flushed).await {
         return Err(CatalogError::NotWritten("the disk has not taken the list of packs".into()).into());
@@ -54,7 +54,7 @@ pub(crate) async fn hide(broker: &Broker, topic: &str, below: Offset) -> Result<
     if broker.queues.pack_table().of(topic).next().is_none() {
         return Ok(());
     }
-    let mastership = broker.own_mastership().ok_or(NotReplicated::Deposed)?;
+    let mastership = broker.replica.own_mastership().ok_or(NotReplicated::Deposed)?;
     let is_deleted = |it: &Pack| it.state == PackState::Live && it.log.start < below;
     change(&mastership, topic, |it| is_deleted(it).then(|| Pack { state: PackState::Hidden, ..it.clone() }))?;
     secure(broker).await.map(drop)
@@ -77,11 +77,11 @@ pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
         lower(unread.entry(topic).or_default(), offsets);
     }
     let mut unneeded = Vec::new();
-    let is_almost_full = disk_space::space(&broker.config.root()).is_almost_full(&broker.live());
+    let is_almost_full = disk_space::space(&broker.config.root()).is_almost_full(&broker.replica.live());
     for topic in table.topics() {
         let (config, deleted) = (settings.topics.config(topic), settings.topics.deleted());
         let is_undeleting = deleted.is_pending(topic);
-        let is_read = || broker.catalog.groups_of(topic).iter().any(|it| is_reader(broker, &settings, it));
+        let is_read = || broker.catalog.groups_of(topic).iter().any(|it| is_reader(&broker.replica, &settings, it));
         let has_dead_letters = topic.starts_with(DLQ_PREFIX) && !expires_unread(&settings, topic) && !is_read();
         let keepers = Keepers {
             unread: unread.remove(topic).unwrap_or_default(),

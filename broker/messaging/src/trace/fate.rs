@@ -1,8 +1,8 @@
 //! What a group has done with a message, and where the message is now. Pure.
 
-use super::reads::Read;
 use super::stored::Stored;
 use catalog::InFlight;
+use groups::Read;
 use proto::body::{Fate, Recipient, TraceEvent, TraceStep};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,14 +1,12 @@
 //! Gathers what log and tables know of one message and one group. [`super::fate`] concludes from it.
 
 use super::fate::{Copy, Facts, Place};
-use super::reads::{Read, Reader};
 use super::search::Search;
 use super::stored::Stored;
-use crate::broker::Broker;
-use crate::error::OperationError;
-use crate::filter::SqlFilter;
-use crate::filter::subscription::{TagFilter, is_tag};
-use crate::waiting::pop::{is_of_other_group, retry_topics};
+use crate::Broker;
+use config::error::OperationError;
+use groups::filter::{SqlFilter, TagFilter, is_tag};
+use groups::{Read, Reader, check_bound, is_of_other_group, retry_topics};
 use node::clock::monotonic_ms;
 use proto::body::{GroupTrace, SubscriptionData};
 use proto::message::Record;
@@ -31,9 +29,9 @@ pub(super) fn readers(broker: &Broker, message: &Stored) -> BTreeMap<String, Sto
     let mut all = BTreeMap::new();
     for place in [message.clone()].into_iter().chain(in_light_queues) {
         let mut groups = broker.catalog.groups_of(&place.topic);
-        groups.extend(broker.clients.lock().groups_subscribed_to(&place.topic));
+        groups.extend(broker.groups.clients().groups_subscribed_to(&place.topic));
         // A lite group reads only the lite topics that its clients name.
-        groups.retain(|it| crate::consume::check_bound(&broker.catalog, &place.topic, it).is_err());
+        groups.retain(|it| check_bound(&broker.catalog, &place.topic, it).is_err());
         groups.retain(|it| !is_system_group(it) && !proto::topic::is_brokers_group(it));
         all.extend(groups.into_iter().map(|group| (group, place.clone())));
     }
@@ -59,13 +57,14 @@ pub(super) fn trace(
     }
     let last = records.last().unwrap_or(&message);
     let (position, copied_ms) = (last.position, last.stored_ms);
-    let mut places = retry_topics(broker, group, topic).into_iter().chain([retry_topic(group), dlq_topic(group)]);
+    let mut places =
+        retry_topics(&broker.replica, group, topic).into_iter().chain([retry_topic(group), dlq_topic(group)]);
     let can_find_copies = message.index_key().is_some()
         && !search.is_below_log(position)
         && !places.any(|it| search.is_deleted(&it, position));
     let copy = |record: Stored| Copy {
         reads: reads_of(broker, group, &record),
-        due_ms: record.due_ms(&broker.delay_levels),
+        due_ms: record.due_ms(&broker.replica.delay_levels),
         is_dead_letter: record.position != message.position && record.topic.starts_with(DLQ_PREFIX),
         is_pop_retry: pop::popped_topic(group, &record.topic).is_some(),
         record,
@@ -77,7 +76,7 @@ pub(super) fn trace(
         place = place_of(search, group, &message)?;
         copies.push(again);
     }
-    let clients = broker.clients.lock();
+    let clients = broker.groups.clients();
     let consumers = clients.consumers(group);
     let members = consumers.map(|it| it.members()).unwrap_or_default();
     let subscription = consumers.and_then(|it| it.newest_subscription(topic).filter(|_| !it.differs()));
@@ -98,7 +97,7 @@ pub(super) fn trace(
 /// What this process remembers. The tables also know the skips from before its time.
 fn reads_of(broker: &Broker, group: &str, record: &Stored) -> Vec<(i64, Read)> {
     let Stored { ref topic, queue_id, offset, stored_ms, .. } = *record;
-    let mut reads = broker.reads.of(Reader { group, topic, queue_id }, offset, stored_ms);
+    let mut reads = broker.groups.reads().of(Reader { group, topic, queue_id }, offset, stored_ms);
     if reads.is_empty() {
         let skipped = broker.catalog.read(|progress| progress.skipped(group, topic, queue_id, offset));
         reads.extend(skipped.map(|reason| (stored_ms, Read::Skipped(reason))));
@@ -117,7 +116,7 @@ fn wants(subscription: &SubscriptionData, message: &Stored) -> Option<bool> {
 fn with_copies(search: &Search<'_>, group: &str, topic: &str, message: &Stored) -> Result<Vec<Stored>, OperationError> {
     let broker = search.broker;
     let (pulled, dead) = (retry_topic(group), dlq_topic(group));
-    let mut popped = retry_topics(broker, group, topic);
+    let mut popped = retry_topics(&broker.replica, group, topic);
     // A trace may begin at a retry.
     let is_retry = topic.starts_with(RETRY_PREFIX);
     popped.extend((is_retry && topic != pulled).then(|| topic.to_owned()));
@@ -172,9 +171,7 @@ fn sent_again(search: &Search<'_>, retries: &[&String], letter: &Stored) -> Resu
 
 fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, OperationError> {
     let (broker, Stored { topic, queue_id, offset, .. }) = (search.broker, record);
-    if let Some(mastership) = broker.mastership() {
-        mastership.record_pops();
-    }
+    broker.pops.record();
     let (first, _) = broker.queues.get(topic, *queue_id).bounds().unwrap_or_default();
     let (mut place, is_held_up) = broker.catalog.read(|progress| {
         let offsets = progress.offsets();
@@ -188,7 +185,7 @@ fn place_of(search: &Search<'_>, group: &str, record: &Stored) -> Result<Place, 
         let place = Place { committed, next_pop: popped.map(|it| it.next), in_flight, ..Place::default() };
         (place, popped.map_or_else(is_locked, |it| it.orderly))
     });
-    place.fetched_to = broker.statistics.fetched.last_read(topic, group, *queue_id).map(|it| it.end);
+    place.fetched_to = broker.replica.statistics.fetched.last_read(topic, group, *queue_id).map(|it| it.end);
     if let Some(head) = place.committed.filter(|it| is_held_up && it < offset && record.destination() == topic) {
         place.held_up_by = search.in_queue(topic, *queue_id, head)?.map(|it| it.id());
     }

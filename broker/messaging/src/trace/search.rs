@@ -2,15 +2,15 @@
 
 use super::stored::Stored;
 use super::waits::Transaction;
-use crate::broker::Broker;
-use crate::error::OperationError;
-use crate::waiting::transactions::named_by;
+use crate::Broker;
+use config::error::OperationError;
 use proto::Offset;
 use proto::message::Record;
 use proto::topic::TRANS_OP_HALF_TOPIC;
 use std::cell::Cell;
 use std::ops::Range;
 use tokio::runtime::Handle;
+use transactions::named_by;
 
 /// Records with one key in one topic. Sixteen retries leave as many in the delay topic, for each group.
 const MOST_COPIES: usize = 512;
@@ -35,7 +35,7 @@ impl<'a> Search<'a> {
             let why = "a trace needs the index, and this broker has messageIndexEnable=false";
             return Err(OperationError::Failed(why.into()));
         }
-        broker.check_tables()?;
+        broker.replica.check_tables()?;
         Ok(Search { broker, records: Cell::new(0), is_cut: Cell::new(false) })
     }
 
@@ -103,8 +103,9 @@ impl<'a> Search<'a> {
     pub(super) fn at(&self, topic: &str, position: Offset) -> Result<Option<Stored>, OperationError> {
         let store = &self.broker.store;
         if self.is_below_log(position) && self.has_packs(topic) {
-            let found =
-                Handle::current().block_on(self.broker.queues.packed_message_at(position, &[topic.to_owned()]))?;
+            let found = Handle::current().block_on(
+                self.broker.queues.packed_message_at(queues::LogOffset::new(position), &[topic.to_owned()]),
+            )?;
             return Ok(found.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| Stored::of(&it)));
         }
         let found = store.message_at(position)?.filter(|_| position < store.confirm_offset());
@@ -136,8 +137,8 @@ impl<'a> Search<'a> {
 
     /// Whether the transaction of a half message has ended.
     pub(super) fn transaction(&self, half: &Stored) -> Result<Transaction, OperationError> {
-        let mastership = self.broker.own_mastership().filter(|it| it.transactions.is_complete());
-        if mastership.as_ref().is_some_and(|it| it.transactions.is_open(half.offset)) {
+        let knows_open = self.broker.replica.own_mastership().is_some() && self.broker.transactions.is_loaded();
+        if knows_open && self.broker.transactions.is_open(half.offset) {
             return Ok(Transaction::Open);
         }
         let ends = self.broker.queues.get(TRANS_OP_HALF_TOPIC, 0);
@@ -145,7 +146,7 @@ impl<'a> Search<'a> {
         let ends_it = |op: &Record<'_>| named_by(op.body).contains(&half.offset);
         Ok(match self.first(TRANS_OP_HALF_TOPIC, 0, from..end.min(from + MOST_SCANNED), ends_it)? {
             Some(op) => Transaction::Ended { at_ms: Some(op.stored_ms) },
-            None if mastership.is_none() => Transaction::NotKnown,
+            None if !knows_open => Transaction::NotKnown,
             // Its end is being appended.
             None if end <= from + MOST_SCANNED => Transaction::Open,
             None => Transaction::Ended { at_ms: None },

@@ -4,8 +4,8 @@ use proto::Offset;
 use proto::message::{Record, offset_message_id};
 use proto::properties::{self, KEY_SEPARATOR};
 use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use queues::DelayLevels;
 use std::net::SocketAddr;
-use store::DelayLevels;
 
 #[derive(Clone, Debug)]
 pub(super) struct Stored {

@@ -1,11 +1,11 @@
 //! The steps of a message from its send to its queue. Pure.
 
 use super::stored::Stored;
-use crate::waiting::transactions::LISTED;
 use proto::body::{TraceEvent, TraceStep};
 use proto::properties;
 use proto::topic::TRANS_HALF_TOPIC;
-use store::DelayLevels;
+use queues::DelayLevels;
+use transactions::LISTED;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Transaction {

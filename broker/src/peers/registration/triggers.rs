@@ -25,8 +25,8 @@ pub(super) struct Triggers {
 impl Triggers {
     pub(super) fn of(broker: &Broker) -> Triggers {
         Triggers {
-            urgent: broker.urgent_registrations(),
-            topics: broker.topic_registrations(),
+            urgent: broker.topics.urgent_registrations(),
+            topics: broker.topics.topic_registrations(),
             was_for_topics: false,
             topics_wait_until: Instant::now(),
         }

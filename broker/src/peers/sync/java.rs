@@ -7,9 +7,8 @@ use auth::Directory;
 use catalog::deleted_topics::DeletedTopics;
 use catalog::follower::PendingUpdates;
 use catalog::sync::{DELETED_TOPICS, SyncBody, UNDELETED_TOPICS};
-use catalog::timer_checkpoint;
 use catalog::topics::TopicFile;
-use catalog::{Edit, OffsetFile, Update, WITH_POPS};
+use catalog::{Edit, OffsetFile, Update, WITH_POPS, timer_checkpoint};
 use messaging::Broker;
 use node::remoting::Client;
 use proto::Offset;
@@ -120,7 +119,7 @@ pub(super) async fn poll_java(
         needs = log_end_of(&figures).unwrap_or(0);
         wait_for_log(&broker.store, needs, LOG_FOLLOWS).await;
     }
-    broker.waiting.note_rocketmq();
+    broker.timers.note_rocketmq();
     let own = broker.catalog.read(|progress| progress.delays().to_file());
     let delays = with_timers(own, delays, timers).map(Box::new).map(Edit::Delays);
     let edits = offsets.map(Box::new).map(Edit::Snapshot).into_iter().chain(delays).collect();
@@ -155,7 +154,7 @@ pub(super) async fn poll_java(
     };
     let removed = apply(broker, following.epoch, Some(Box::new(settings)), updates).await?;
     if polled.pending.applied() > 0 {
-        broker.waiting.note_rocketmqs_progress();
+        broker.timers.note_rocketmqs_progress();
     }
     // The first answer of a process proves no deletion: it may have lost its tables.
     if polled.counted.is_some() {

@@ -2,11 +2,8 @@
 //! consumers, and may have delivered messages for it ([`crate::peers::acting`]).
 
 use super::java::{DeliveryProgress, ask_progress};
-use catalog::Catalog;
-use catalog::OffsetFile;
-use catalog::Progress;
+use catalog::{Catalog, OffsetFile, Progress};
 use ha::HaConfig;
-use messaging::waiting::log_position;
 use node::remoting::Client;
 use proto::body::{KvTable, TimerProgress};
 use proto::code::{request, response};
@@ -14,6 +11,7 @@ use proto::header::ReadLogRequest;
 use proto::remoting::Frame;
 use proto::topic::{REVIVE_GROUP, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GROUP};
 use proto::{Epoch, MASTER_ID, Offset};
+use queues::log_position;
 use std::ops::Range;
 use std::time::Duration;
 use store::Store;
@@ -39,7 +37,7 @@ pub async fn take_over_progress(config: &HaConfig, store: &Store, catalog: &Cata
                 #[expect(clippy::disallowed_methods, reason = "it compares two logs")]
                 let has_from = |topic: &str, queue_id, offset: i64| {
                     let (min, _) = store.queue_bounds(topic, queue_id).unwrap_or_default();
-                    has_message(&log, log_position(store.entries(topic, queue_id, offset.max(min), 1)))
+                    has_message(&log, log_position(store.entries(topic, queue_id, offset.max(min), 1)).get())
                 };
                 let offsets = catalog.edit(|own| take(own, progress, has_from));
                 tracing::info!(slave = slave.get(), offsets, "took over what the slave has kept for this master");

@@ -8,11 +8,11 @@ use crate::tests::message;
 use bytes::BytesMut;
 use catalog::sync::SyncVersion;
 use ha::replica::epochs::EpochHistory;
-use messaging::Parts;
 use node::remoting::ClientOptions;
 use proto::body::{DataVersion, DelayOffsetTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use proto::ha::EpochEntry;
 use proto::{BrokerId, Epoch};
+use queues::Parts;
 use store::StoreThreads;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -32,7 +32,7 @@ fn store(root: &std::path::Path) -> StoreThreads {
 }
 
 fn send(master: &Store, topic: &str) -> Offset {
-    master.append(&[message(topic, "")]).expect("appended").end
+    crate::tests::append(master, &[message(topic, "")])
 }
 
 fn copy(master: &Store, slave: &Store, to: Offset) {
@@ -176,14 +176,14 @@ async fn timers_do_not_keep_the_log_under_a_java_master_that_has_none() {
     while broker.store.dispatched_offset() < end {
         tokio::time::sleep(LOOK).await;
     }
-    assert_eq!(messaging::waiting::first_timer_position(&broker), 0);
+    assert_eq!(broker.timers.first_timer_position().get(), 0);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
     let master = MasterAddress { id: BrokerId(1), address, ha_address: None, boot_id: None };
     let master_ends = tokio::spawn(java_master(listener, vec![vec![]], |_| {}));
     let following = FollowedMaster { own: BrokerId(2), master, epoch: Epoch(1) };
     poll_java(&broker, &client, &following, &mut Polled::default()).await.expect("synced");
-    assert_eq!(messaging::waiting::first_timer_position(&broker), i64::MAX);
+    assert_eq!(broker.timers.first_timer_position().get(), i64::MAX);
     master_ends.abort();
     broker.replication.shutdown().await;
     stop.cancel();

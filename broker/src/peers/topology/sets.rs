@@ -4,9 +4,9 @@
 
 use catalog::Settings;
 use catalog::declaration::{Declaration, Placement};
-use messaging::Broker;
 use proto::body::{BrokerData, QueueData, SetState, TopicRouteData};
 use proto::{MASTER_ID, Millis};
+use queues::Replica;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -58,15 +58,15 @@ pub(super) fn of_topic(
 }
 
 /// This replica stands for its master, to which it forwards.
-pub(super) fn own(broker: &Broker, settings: &Settings, topic: &str) -> Option<BrokerSet> {
+pub(super) fn own(replica: &Replica, settings: &Settings, topic: &str) -> Option<BrokerSet> {
     let mut placement = Placement::of(settings.topics.config(topic)?);
-    placement.perm &= broker.live().broker_permission;
+    placement.perm &= replica.live().broker_permission;
     Some(BrokerSet {
-        name: broker.config.broker_name.clone(),
+        name: replica.config.broker_name.clone(),
         read_queues: placement.readable(),
         write_queues: placement.writable(),
-        master: Some(broker.address.clone()),
-        replicas: vec![broker.address.clone()],
+        master: Some(replica.address.clone()),
+        replicas: vec![replica.address.clone()],
         is_routed: true,
     })
 }

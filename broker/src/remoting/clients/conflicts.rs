@@ -1,7 +1,7 @@
 //! Warns of consumers that are deployed wrongly: two with the same client id, or members of a group that want different
 //! messages.
 
-use messaging::clients::{Difference, beginning};
+use groups::clients::{Difference, beginning};
 use node::log_limiter::LogLimiter;
 use std::sync::Arc;
 

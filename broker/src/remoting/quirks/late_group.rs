@@ -3,7 +3,7 @@
 //! end next, and begins there. So that one question is answered with the first message since the group's creation.
 
 use crate::connection_state::ConnectionState;
-use messaging::waiting::GroupQueue;
+use groups::GroupQueue;
 use node::clock::monotonic_ms;
 use node::remoting::Connection;
 use proto::Millis;

@@ -1,9 +1,10 @@
 //! Pops and notifications that a slave passes on, and that wait for messages on the master.
 
 use crate::wire::consume::{notified, polled};
+use groups::LongPolling;
 use messaging::Broker;
-use messaging::consume::{LongPolling, PollResult, Polled, age};
 use node::remoting::Reply;
+use pop::{PollResult, Polled, age};
 use proto::code::request;
 use proto::remoting::Frame;
 use std::sync::Arc;
@@ -45,7 +46,7 @@ pub(crate) fn until_stop(broker: &Arc<Broker>, code: i32, reply: Reply) -> Reply
         tokio::select! {
             biased;
             answer = &mut answer => return answer,
-            () = broker.long_polling.closed() => {}
+            () = broker.groups.long_polling().closed() => {}
         }
         tokio::time::timeout(STOP_GRACE, answer).await.unwrap_or_else(|_| match code {
             request::NOTIFICATION => notified(PollResult::Nothing),

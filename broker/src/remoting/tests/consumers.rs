@@ -63,7 +63,7 @@ async fn the_lag_of_a_group_is_a_metric() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_metric_and_the_progress_of_a_group_have_the_same_lag() {
-    let sync = messaging::config::FlushDiskType::SyncFlush;
+    let sync = config::FlushDiskType::SyncFlush;
     let broker = Fixture::start_with(|it| (it.file_reserved_time, it.flush_disk_type) = (0, sync)).await;
     let lags = async || {
         broker.until(|it| it.contains("\"dispatchBehind\":0")).await;

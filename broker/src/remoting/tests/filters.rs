@@ -217,7 +217,7 @@ async fn a_pull_stops_at_a_message_that_only_another_member_wants() {
     let leave = Frame::request(request::UNREGISTER_CLIENT).with_ext("clientID", "c").with_ext("consumerGroup", "CG");
     new.call(&broker.address, leave, DEADLINE).await.expect("an answer");
     assert_eq!(read(&old, 2).await, (response::PULL_NOT_FOUND, String::new(), 2), "the other may be restarting");
-    let connection = broker.broker().clients.lock().consumer_connection("CG").expect("a member");
+    let connection = broker.broker().groups.clients().consumer_connection("CG").expect("a member");
     assert_eq!(connection.departed_filters["T"], ["A||B"]);
     broker.stop().await;
 }

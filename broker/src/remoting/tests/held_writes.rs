@@ -70,7 +70,7 @@ async fn invented_addresses_take_no_more_places_than_a_real_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_connection_leaves_the_queue_of_held_writes() {
     let broker = Fixture::start_with(|it| {
-        (it.forward_hold_count, it.broker_role) = (16, messaging::config::BrokerRole::SyncMaster);
+        (it.forward_hold_count, it.broker_role) = (16, config::BrokerRole::SyncMaster);
         it.ha_trusted_addresses = "127.0.0.1".to_owned();
     })
     .await;

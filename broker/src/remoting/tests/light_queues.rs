@@ -9,8 +9,7 @@ use crate::peers::sync::ask_master;
 use catalog::sync::{SyncBody, SyncRequest, SyncVersion};
 use catalog::topics::TopicFile;
 use node::clock::wall_ms;
-use proto::{BrokerId, Epoch};
-use proto::{light_queue, properties};
+use proto::{BrokerId, Epoch, light_queue, properties};
 
 const NAMED: &str = "INNER_MULTI_DISPATCH\u{1}%LMQ%a,%LMQ%b\u{2}";
 

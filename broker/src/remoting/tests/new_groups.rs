@@ -62,7 +62,7 @@ async fn a_new_group_skips_the_history_of_a_young_topic_only_if_it_wants_to() {
 /// queue has lost its first message, so it is not young.
 async fn with_group_created_ahead() -> Fixture {
     let broker = Fixture::start_with(|it| {
-        (it.file_reserved_time, it.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+        (it.file_reserved_time, it.flush_disk_type) = (0, config::FlushDiskType::SyncFlush);
     })
     .await;
     assert!(!broker.keeps_first_file().await);
@@ -91,7 +91,7 @@ async fn a_group_gets_all_since_its_creation_however_late_its_first_consumer_com
     broker.stop().await;
 
     let broker = with_group_created_ahead().await;
-    broker.until(|_| broker.broker().serves_pops()).await;
+    broker.until(|_| broker.broker().pops.serves_pops()).await;
     assert_eq!(pop(&broker, "ahead").await, ["after", "last"]);
     broker.stop().await;
 }
@@ -116,9 +116,9 @@ async fn make_old(broker: &Fixture, group: &str) {
     let commit =
         UpdateConsumerOffsetRequest { consumer_group: group.into(), topic: "U".into(), queue_id: 0, commit_offset: 0 };
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
-    let mut facts = messaging::consume::GroupFacts::default();
+    let mut facts = topics::GroupFacts::default();
     for _ in 0..2 {
-        facts.look(&broker.broker()).await;
+        facts.look(&broker.broker().topics).await;
     }
 }
 
@@ -142,6 +142,7 @@ async fn a_group_gets_all_of_a_topic_that_it_has_subscribed_to_before_it_existed
     assert_eq!(broker.call(heartbeat("early", LAST)).await.code, response::SUCCESS);
     broker
         .broker()
+        .topics
         .change(vec![catalog::Change::NoteGroup("early".into(), catalog::groups::GroupFact::HasBegun)])
         .await
         .expect("changed");
@@ -214,7 +215,7 @@ async fn two_sets(consumers: &[Frame]) -> (Fixture, Fixture) {
         move |it: &mut Config| {
             (it.broker_name, it.namesrv_addr) = (name.into(), Some(address));
             it.init_pop_offset_by_check_msg_in_mem = false;
-            (it.file_reserved_time, it.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+            (it.file_reserved_time, it.flush_disk_type) = (0, config::FlushDiskType::SyncFlush);
         }
     };
     let (a, b) = tokio::join!(with_history(consumers, named("a")), with_history(consumers, named("b")));
@@ -245,7 +246,7 @@ async fn beside_an_undeclared_set_a_new_group_reads_a_young_history_and_no_other
     let (a, b) = two_sets(&[heartbeat("pulls", LAST)]).await;
     a.stop().await;
     assert_eq!(first_offset(&b, "pulls").await, 0);
-    b.broker().delete_offsets("pulls", "T");
+    b.broker().groups.delete_offsets("pulls", "T");
     assert!(!b.keeps_first_file().await);
     assert_eq!(b.send("T", 0, "history").await.code, response::SUCCESS);
     tokio::time::sleep(LONG_AGO).await;

@@ -101,7 +101,7 @@ async fn a_forgotten_group_keeps_only_its_topic_and_reads_it_later_in_order() {
     send_orders(&broker, COUNT..COUNT + 2).await;
     broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
     assert_eq!(read_all(&broker, "*", DEADLINE / 2).await, Vec::from_iter(0..COUNT + 2));
-    let fetched = broker.broker().metrics.pack_read_bytes.get();
+    let fetched = broker.broker().replica.metrics.pack_read_bytes.get();
     assert!(fetched < COUNT as u64 * 110_000, "{fetched} bytes");
     assert_eq!(read_all(&broker, "Rare", Duration::ZERO).await, [0, 5, 10, 15, 20, 25, 30]);
     let topics = storage(&broker).await.topics;
@@ -153,7 +153,8 @@ async fn a_popped_message_of_a_pack_comes_again_until_it_is_acknowledged() {
     let broker = with_packs(&[]).await;
     broker
         .broker()
-        .reset_offset(&messaging::waiting::GroupQueue { topic: "Orders".into(), group: "CG".into(), queue_id: 0 }, 28);
+        .pops
+        .reset_offset(&groups::GroupQueue { topic: "Orders".into(), group: "CG".into(), queue_id: 0 }, 28);
     let answer = pop(&broker, 60_000).await;
     assert_eq!(numbers(&answer), [28]);
     let PopMessageResponse { pop_time, invisible_time, revive_queue_id, .. } = answer.header().expect("a header");
@@ -213,7 +214,7 @@ async fn a_long_reserve_time_keeps_messages_for_searches_and_resets_until_it_is_
     broker.succeed(Frame::request(request::INVOKE_BROKER_TO_RESET_OFFSET).with_header(&reset)).await;
     assert_eq!(broker.broker().catalog.offset("CG", "Orders", 0), Some(offset));
 
-    broker.broker().delete_offsets("CG", "Orders");
+    broker.broker().groups.delete_offsets("CG", "Orders");
     change_topic(&broker, "Orders", &[("reserve.time", "0")]).await;
     eventually("the packs go", async || folders(broker.root.path()).is_empty()).await;
     broker.stop().await;
@@ -247,12 +248,12 @@ async fn without_packs_a_long_reserve_time_keeps_the_log() {
 async fn the_packs_of_a_deleted_topic_are_not_read_until_it_is_undeleted() {
     let broker = with_packs(&[]).await;
     let running = broker.broker();
-    running.set_live(Config { file_reserved_time: 72, ..Config::clone(&running.live()) });
-    messaging::settings::delete_topic(&running, "Orders".into(), Reach::ThisSet).await.expect("deleted");
+    running.replica.set_live(Config { file_reserved_time: 72, ..Config::clone(&running.replica.live()) });
+    messaging::delete_topic(&running, "Orders".into(), Reach::ThisSet).await.expect("deleted");
     change_topic(&broker, "Orders", &[]).await;
     let (answer, header) = broker.pull("Orders", 0, "*", Duration::ZERO).await;
     assert_eq!((answer.code, header.next_begin_offset), (response::PULL_OFFSET_MOVED, COUNT as i64));
-    assert!(messaging::settings::undelete_topic(&running, "Orders", false).await.expect("undeleted"));
+    assert!(messaging::undelete_topic(&running, "Orders", false).await.expect("undeleted"));
     assert_eq!(read_all(&broker, "*", DEADLINE / 2).await, Vec::from_iter(0..COUNT));
     drop(running);
     broker.stop().await;
@@ -265,7 +266,11 @@ async fn a_full_disk_refuses_only_the_topic_that_fills_it_and_names_its_group() 
     let broker = Fixture::start_on(root, |config| config.clean_resource_interval = 3_600_000).await;
     let running = broker.broker();
     let topics = messaging::packs::usage::measure(&running, &running.queues.topics(""), Some(10_000));
-    running.packs.usage.store(std::sync::Arc::new(topics.into_iter().map(|it| (it.topic.clone(), it)).collect()));
+    running
+        .replica
+        .disk_use
+        .topics
+        .store(std::sync::Arc::new(topics.into_iter().map(|it| (it.topic.clone(), it)).collect()));
     drop(running);
     let refusal = broker.send("Orders", 0, "refused").await.remark.expect("a remark");
     assert!(refusal.contains("kept for group CG") && refusal.contains("-g CG -t Orders"), "{refusal}");

@@ -32,7 +32,7 @@ async fn each_answer_names_the_place_of_its_own_message() {
     let broker = Fixture::start().await;
     let numbered = |number: i32| send(TOPIC, number % 3, &number.to_string(), &format!("UNIQ_KEY\u{1}k{number}\u{2}"));
     let answers = in_one_write(&broker, (0..90).map(numbered).collect()).await;
-    broker.broker().until_queues_are_complete().await;
+    broker.broker().replica.until_queues_are_complete().await;
     let (pulled, _) = broker.pull(TOPIC, 0, "*", Duration::ZERO).await;
     let of_first_queue: Vec<_> = records(&pulled.body).map(|record| record.expect("a whole record")).collect();
     assert_eq!(of_first_queue.len(), 30);
@@ -96,7 +96,7 @@ async fn the_right_of_one_send_lets_no_other_in() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_copy_of_the_first_message_acknowledges_no_later_one() {
     let broker = Fixture::start_with(|config| {
-        config.broker_role = messaging::config::BrokerRole::SyncMaster;
+        config.broker_role = config::BrokerRole::SyncMaster;
         config.in_sync_replicas = Some(2);
         config.ha_trusted_addresses = "127.0.0.1".to_owned();
     })

@@ -202,7 +202,7 @@ async fn an_expired_file_stays_while_a_message_in_it_waits_for_its_level() {
         let broker = Fixture::start_with(|it| {
             it.message_delay_level = LEVELS.into();
             it.file_reserved_time = 0;
-            it.flush_disk_type = messaging::config::FlushDiskType::SyncFlush;
+            it.flush_disk_type = config::FlushDiskType::SyncFlush;
         })
         .await;
         assert_eq!(broker.call(delayed("T", "first", if waits { 6 } else { 0 })).await.code, response::SUCCESS);

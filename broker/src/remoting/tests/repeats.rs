@@ -164,7 +164,7 @@ async fn without_a_setting_only_a_repeat_that_names_its_ids_unique_is_stored_onc
 #[tokio::test]
 async fn a_connection_that_got_no_success_repeats_its_send() {
     let broker = Fixture::start_with(|config| {
-        (config.deduplicate_sends, config.broker_role) = (true, messaging::config::BrokerRole::SyncMaster);
+        (config.deduplicate_sends, config.broker_role) = (true, config::BrokerRole::SyncMaster);
         (config.in_sync_replicas, config.ha_trusted_addresses) = (Some(2), "127.0.0.1".to_owned());
     })
     .await;
@@ -181,7 +181,9 @@ async fn a_connection_that_got_no_success_repeats_its_send() {
     slave.write_i64(end).await.expect("acknowledged");
     // The silent slave may have left the set, and is back only when the master has read that.
     let is_back = async {
-        while broker.broker().log_confirmed().await != ha::Ack::Acknowledged {
+        while broker.broker().replica.as_master().expect("the master").writer.log_confirmed().await
+            != ha::Ack::Acknowledged
+        {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };

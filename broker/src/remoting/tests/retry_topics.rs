@@ -78,7 +78,7 @@ async fn a_retry_topic_that_an_older_release_has_shared_gives_each_group_its_own
     for (group, _) in popping {
         broker.create_group(group, 16).await;
         let retry = crate::tests::message(SHARED, &properties::build([(properties::ORIGIN_GROUP, group)]));
-        broker.broker().put(proto::message::Message { body: group.into(), ..retry }).expect("appended");
+        broker.append(proto::message::Message { body: group.into(), ..retry });
     }
     consumed(&broker, SHARED, 0, 2).await;
     for (group, topic) in popping {

@@ -4,11 +4,10 @@ use super::*;
 use crate::tests::message;
 use futures_util::future::join_all;
 use node::clock::wall_ms;
-use proto::BrokerId;
 use proto::message::Message;
-use proto::properties;
 use proto::timer::{RecallHandle, TimerCheckpoint, TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
+use proto::{BrokerId, properties};
 use std::collections::BTreeSet;
 use std::os::unix::fs::FileExt;
 
@@ -344,7 +343,7 @@ async fn a_slave_keeps_timers_of_whose_progress_it_knows_nothing() {
     }
     std::fs::write(root.path().join("config/delayOffset.json"), "{}").expect("written");
     let as_slave = |it: &mut Config| {
-        (it.broker_role, it.broker_id, it.file_reserved_time) = (messaging::config::BrokerRole::Slave, BrokerId(1), 0);
+        (it.broker_role, it.broker_id, it.file_reserved_time) = (config::BrokerRole::Slave, BrokerId(1), 0);
     };
     let slave = Fixture::start_on(root, as_slave).await;
     assert!(slave.begins_at_0_after_cleaning().await);

@@ -165,8 +165,8 @@ async fn a_message_that_fails_during_its_trace_does_not_seem_to_be_consumed() {
 }
 
 fn reset(broker: &Fixture, offset: i64) {
-    let queue = messaging::waiting::GroupQueue { topic: "T".into(), group: "CG".into(), queue_id: 0 };
-    broker.broker().reset_offset(&queue, offset);
+    let queue = groups::GroupQueue { topic: "T".into(), group: "CG".into(), queue_id: 0 };
+    broker.broker().pops.reset_offset(&queue, offset);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

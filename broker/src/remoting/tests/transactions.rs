@@ -275,7 +275,7 @@ async fn the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure() {
 async fn a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed() {
     let broker = Fixture::start_with(|it| {
         (it.transaction_time_out, it.transaction_check_interval, it.transaction_check_max) = (1, 100, 1);
-        (it.file_reserved_time, it.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+        (it.file_reserved_time, it.flush_disk_type) = (0, config::FlushDiskType::SyncFlush);
     })
     .await;
     prepare(&broker, "x", "").await;
@@ -466,7 +466,7 @@ async fn a_commit_that_the_broker_cannot_store_uses_up_no_check() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_open_transaction_outlives_its_file() {
-    let sync = messaging::config::FlushDiskType::SyncFlush;
+    let sync = config::FlushDiskType::SyncFlush;
     let broker = Fixture::start_with(|it| {
         (it.file_reserved_time, it.flush_disk_type) = (0, sync);
         (it.transaction_time_out, it.transaction_check_interval, it.transaction_check_max) = (1, 10, 1);
@@ -497,7 +497,7 @@ async fn until_first_file_is_deleted(broker: &Fixture) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_succeeds_only_when_the_slave_has_it() {
     let broker = Fixture::start_with(|it| {
-        (it.slave_timeout, it.broker_role) = (200, messaging::config::BrokerRole::SyncMaster);
+        (it.slave_timeout, it.broker_role) = (200, config::BrokerRole::SyncMaster);
         it.ha_trusted_addresses = "127.0.0.1".to_owned();
     })
     .await;

@@ -116,7 +116,7 @@ async fn an_undeletion_that_was_begun_is_finished_by_the_next_process() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_log_keeps_the_unread_messages_of_a_deleted_topic_for_the_time_that_was_promised() {
-    let broker = Fixture::start_with(|it| it.flush_disk_type = messaging::config::FlushDiskType::SyncFlush).await;
+    let broker = Fixture::start_with(|it| it.flush_disk_type = config::FlushDiskType::SyncFlush).await;
     send_all(&broker, &["unread"]).await;
     delete(&broker).await;
     broker.succeed(Frame::request(request::UPDATE_BROKER_CONFIG).with_body("fileReservedTime=0")).await;

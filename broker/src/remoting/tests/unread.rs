@@ -5,7 +5,7 @@ use proto::topic::DEAD_LETTER_GROUP;
 
 /// Every file but the newest has expired.
 pub(super) fn expiring(config: &mut Config) {
-    (config.file_reserved_time, config.flush_disk_type) = (0, messaging::config::FlushDiskType::SyncFlush);
+    (config.file_reserved_time, config.flush_disk_type) = (0, config::FlushDiskType::SyncFlush);
 }
 
 /// A broker on which the group CG has yet to read the one message of the topic Orders.
@@ -30,11 +30,11 @@ async fn commit(broker: &Fixture, topic: &str, commit_offset: i64) {
 pub(super) async fn change_topic(broker: &Fixture, topic: &str, attributes: &[(&str, &str)]) {
     let attributes = attributes.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let config = TopicConfig { attributes, ..catalog::topics::derived(topic.to_owned(), 4) };
-    broker.broker().change(vec![catalog::Change::PutTopic(config)]).await.expect("changed");
+    broker.broker().topics.change(vec![catalog::Change::PutTopic(config)]).await.expect("changed");
 }
 
 fn skipped(broker: &Fixture, reason: SkipReason) -> u64 {
-    broker.broker().metrics.skipped(reason).get()
+    broker.broker().replica.metrics.skipped(reason).get()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,7 +56,7 @@ async fn a_queue_and_a_retry_topic_that_the_group_has_never_read_stay_too() {
         commit(&broker, "Orders", 1).await;
         change_topic(&broker, topic, &[]).await;
         let message = proto::message::Message { queue_id, ..crate::tests::message(topic, "") };
-        broker.broker().put(message).expect("appended");
+        broker.append(message);
         assert!(broker.keeps_first_file().await, "{topic}");
         broker.stop().await;
     }
@@ -143,7 +143,7 @@ async fn dead_letters_stay_once_and_keep_no_file() {
     change_topic(&broker, DEAD, &[]).await;
     for body in ["first", "second"] {
         let letter = proto::message::Message { body: body.into(), ..crate::tests::message(DEAD, "") };
-        broker.broker().put(letter).expect("appended");
+        broker.append(letter);
     }
     for moved in [2, 4] {
         assert!(!broker.keeps_first_file().await);
@@ -183,7 +183,7 @@ async fn a_queue_that_no_group_can_read_any_more_keeps_nothing() {
     let broker = with_backlog(expiring).await;
     commit(&broker, "Orders", 1).await;
     let hidden = proto::message::Message { queue_id: 7, ..crate::tests::message("Orders", "") };
-    broker.broker().put(hidden).expect("appended");
+    broker.append(hidden);
     assert!(!broker.keeps_first_file().await);
     broker.stop().await;
 }

@@ -1,5 +1,0 @@
-//! Scripts are found when the tests are built: a new one must build them again.
-
-fn main() {
-    println!("cargo:rerun-if-changed=src/waiting/transactions/open/scripts");
-}

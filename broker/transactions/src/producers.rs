@@ -1,0 +1,22 @@
+//! How the checks of transactions reach producers. The process around the broker implements [`Producers`].
+
+use catalog::Settings;
+use groups::clients::ConnectionId;
+use queues::LogOffset;
+
+/// The connections of producers that have sent a heartbeat.
+pub trait Producers: Send + Sync {
+    /// Whether the connection is open, and its user may write to the topic.
+    fn may_write(&self, settings: &Settings, connection: ConnectionId, user: &str, topic: &str) -> bool;
+    /// Asks a producer about a transaction. False if it has no room for the question, or has left.
+    fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool;
+}
+
+/// A check of a transaction. Its body is the message with its real topic and queue.
+pub struct Question {
+    pub half_offset: i64,
+    pub position: LogOffset,
+    pub unique_key: Option<String>,
+    pub offset_id: String,
+    pub body: Vec<u8>,
+}
