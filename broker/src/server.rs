@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::{Semaphore, watch};
-use transactions::Question;
+use transactions::CheckRequest;
 
 /// Slaves that copy the settings at a time. Without a secret anybody can claim to be one, and each gets replies.
 pub const MOST_SLAVES: usize = 32;
@@ -101,19 +101,18 @@ impl transactions::Producers for Links {
         connection.is_trusted() || self.access_control.may_write(settings, user, topic, connection.source.ip())
     }
 
-    fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool {
+    fn check(&self, producer: ConnectionId, request: CheckRequest, broker_set: &str) -> bool {
         let header = CheckTransactionStateRequest {
             topic: Some(TRANS_HALF_TOPIC.to_owned()),
-            tran_state_table_offset: question.half_offset,
-            commit_log_offset: question.position.get(),
-            msg_id: question.unique_key.clone(),
-            transaction_id: question.unique_key,
-            offset_msg_id: Some(question.offset_id),
+            tran_state_table_offset: request.half_offset,
+            commit_log_offset: request.position.get(),
+            msg_id: request.unique_key.clone(),
+            transaction_id: request.unique_key,
+            offset_msg_id: Some(request.offset_id),
         };
         let frame = Frame::request(request::CHECK_TRANSACTION_STATE).with_header(&header);
         let connection = self.open.lock().get(&producer).cloned();
-        connection
-            .is_some_and(|producer| producer.push(frame.with_ext(BROKER_SET, broker_set).with_body(question.body)))
+        connection.is_some_and(|producer| producer.push(frame.with_ext(BROKER_SET, broker_set).with_body(request.body)))
     }
 }
 

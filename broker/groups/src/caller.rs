@@ -12,10 +12,10 @@ pub trait Caller: Send + Sync {
     fn client(&self) -> SocketAddr;
     /// Notified after each heartbeat of the client.
     fn heartbeat_received(&self) -> &Notify;
-    /// Whether peers leave so much unread that only small answers are sent.
+    /// Whether peers leave so much unread that only small responses are sent.
     fn lacks_memory(&self) -> bool;
-    /// Whether an answer of this size can be sent.
+    /// Whether a response of this size can be sent.
     fn admits(&self, bytes: usize) -> bool;
-    /// Counts bytes of an answer that is not complete yet, until the result is dropped.
+    /// Counts bytes of a response that is not complete yet, until the result is dropped.
     fn reserve(&self, bytes: usize) -> Box<dyn Send>;
 }

@@ -32,31 +32,31 @@ pub use subscriptions::Subscription;
 /// Identifies a connection within the process.
 pub type ConnectionId = u64;
 
-/// Most bytes of a client's id, which is its address and a name that its program may choose.
-pub const LONGEST_ID: usize = 1024;
+/// Maximum number of bytes of a client's id, which is its address and a name that its program may choose.
+pub const MAX_ID_BYTES: usize = 1024;
 
 /// Groups that a connection may be in. A client may name any producer group, and each takes a kilobyte of memory.
-pub const MOST_GROUPS: usize = 5_000;
+pub const MAX_GROUPS: usize = 5_000;
 
 /// Connections with the same client id that are compared at a heartbeat. The others are compared at their own.
-const MOST_DOUBLES: usize = 16;
+const MAX_DOUBLES: usize = 16;
 
 /// Memberships that end at once. All heartbeats and pulls wait meanwhile.
-const MOST_EXPIRED: usize = 20_000;
+const MAX_EXPIRED: usize = 20_000;
 
 /// Different sets of subscriptions in a group that are told apart. Each read with a filter looks at all of them.
-const MOST_KINDS: usize = 32;
+const MAX_KINDS: usize = 32;
 
 /// Bytes of a producer group's name, as RocketMQ's clients allow them.
-const LONGEST_NAME: usize = 255;
+const MAX_GROUP_BYTES: usize = 255;
 
 /// Bytes that the subscriptions of all groups may take together. Beyond that, only groups with more than [`ORDINARY`]
 /// bytes are refused. So a client that fills this keeps no other group from consuming.
-const MOST_SUBSCRIBED: usize = 64 << 20;
+const MAX_SUBSCRIBED: usize = 64 << 20;
 /// Bytes that the subscriptions of an ordinary group take: some thirty topics.
 const ORDINARY: usize = 8 << 10;
 /// Beyond this, no group finds room. A connection may name thousands of ordinary ones.
-const MOST_IN_ALL: usize = 1 << 30;
+const MAX_SUBSCRIBED_TOTAL: usize = 1 << 30;
 
 /// A connected client. There is a copy for each of its groups, so the copies share the long fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,10 +113,10 @@ pub struct Conflicts {
 }
 
 impl ClientTable {
-    /// Registers a producer. Ignores it if its connection is in [`MOST_GROUPS`] groups, or if the group's name is
+    /// Registers a producer. Ignores it if its connection is in [`MAX_GROUPS`] groups, or if the group's name is
     /// longer than RocketMQ's clients allow.
     pub fn register_producer(&mut self, group: &str, connection: ConnectionId, client: Client) {
-        if group.len() > LONGEST_NAME {
+        if group.len() > MAX_GROUP_BYTES {
             return;
         }
         let known = self.producers.get(group).and_then(|it| it.get(&connection));
@@ -126,7 +126,7 @@ impl ClientTable {
         }
     }
 
-    /// Registers a consumer. Ignores it if [`MOST_GROUPS`] or [`MOST_SUBSCRIBED`] is exceeded.
+    /// Registers a consumer. Ignores it if [`MAX_GROUPS`] or [`MAX_SUBSCRIBED`] is exceeded.
     pub fn register_consumer(
         &mut self,
         data: &ConsumerData,
@@ -146,7 +146,7 @@ impl ClientTable {
         let group = self.consumers.entry(name.clone()).or_default();
         let Registration { is_newcomer, has_resubscribed, has_new_choices, lacks_subscriptions } =
             group.register(data, connection, client, form, &self.subscribed);
-        let others = self.memberships.newest_of(&id, MOST_DOUBLES).into_iter().rev().filter(|it| *it != connection);
+        let others = self.memberships.newest_of(&id, MAX_DOUBLES).into_iter().rev().filter(|it| *it != connection);
         let same_id = others.filter_map(|other| group.found_double(connection, other)).last();
         let difference = if has_new_choices { group.begins_to_differ(connection) } else { None };
         let changed = is_newcomer || has_resubscribed || same_id.is_some();
@@ -171,7 +171,7 @@ impl ClientTable {
         groups.into_iter().filter_map(|(side, group)| self.leaves(connection, side, &group)).collect()
     }
 
-    /// Removes the clients whose last heartbeat came before `before`, from [`MOST_EXPIRED`] groups at most.
+    /// Removes the clients whose last heartbeat came before `before`, from [`MAX_EXPIRED`] groups at most.
     pub fn expire(&mut self, before: Millis) -> BTreeSet<String> {
         let producers = self.producers.iter().flat_map(|(group, members)| {
             members.iter().filter(|it| it.1.seen < before).map(|it| (*it.0, Side::Producer, group.clone()))
@@ -179,7 +179,7 @@ impl ClientTable {
         let consumers = self.consumers.iter().flat_map(|(group, it)| {
             it.members.iter().filter(|it| it.1.client.seen < before).map(|it| (*it.0, Side::Consumer, group.clone()))
         });
-        let silent: Vec<_> = consumers.chain(producers).take(MOST_EXPIRED).collect();
+        let silent: Vec<_> = consumers.chain(producers).take(MAX_EXPIRED).collect();
         let changed = silent.into_iter().filter_map(|(connection, side, group)| self.leaves(connection, side, &group));
         let changed = changed.collect();
         self.departed.expire(before);
@@ -243,7 +243,7 @@ impl ClientTable {
             return OtherSubscriptions::These(Vec::new());
         }
         let kinds = || consumers.into_iter().flat_map(Consumers::kinds).chain(self.departed.of(group));
-        if kinds().nth(MOST_KINDS).is_some() {
+        if kinds().nth(MAX_KINDS).is_some() {
             return OtherSubscriptions::Unknown;
         }
         let own = consumers.and_then(|it| it.members.get(&connection)?.subscriptions.get(topic));
@@ -260,8 +260,8 @@ impl ClientTable {
     /// By topic, the expressions of departed members that no present member has.
     fn departed_filters(&self, group: &str, present: &Consumers) -> BTreeMap<String, Vec<String>> {
         let mut filters = BTreeMap::<String, Vec<String>>::new();
-        for (topic, departed) in self.departed.of(group).take(MOST_KINDS).flatten() {
-            let of_topic = || present.kinds().take(MOST_KINDS).filter_map(|it| it.get(topic));
+        for (topic, departed) in self.departed.of(group).take(MAX_KINDS).flatten() {
+            let of_topic = || present.kinds().take(MAX_KINDS).filter_map(|it| it.get(topic));
             if of_topic().next().is_some() && !of_topic().any(|it| it.to.chooses_as(&departed.to)) {
                 filters.entry(topic.clone()).or_default().push(beginning(&departed.to.data.sub_string).to_owned());
             }
@@ -303,8 +303,8 @@ impl ClientTable {
 
     /// The fewest bytes that [`Self::producer_table`] takes as JSON.
     pub fn producer_table_bytes(&self) -> usize {
-        const SHORTEST_ROW: usize = 90;
-        self.producers.values().flat_map(BTreeMap::values).map(|it| SHORTEST_ROW + it.id.len()).sum()
+        const MIN_ROW_BYTES: usize = 90;
+        self.producers.values().flat_map(BTreeMap::values).map(|it| MIN_ROW_BYTES + it.id.len()).sum()
     }
 
     /// All producers. `since_1970` is the wall clock in ms at which the monotonic clock began.
@@ -322,11 +322,11 @@ impl ClientTable {
         ProducerTableInfo { data: self.producers.iter().map(group).collect() }
     }
 
-    /// At most `most` producers of a group with their users, from all parts of the group. `turn` tells which ones, and
+    /// At most `max` producers of a group with their users, from all parts of the group. `turn` tells which ones, and
     /// which comes first.
-    pub fn some_producers(&self, group: &str, most: usize, turn: usize) -> Vec<(ConnectionId, Arc<str>)> {
+    pub fn some_producers(&self, group: &str, max: usize, turn: usize) -> Vec<(ConnectionId, Arc<str>)> {
         let Some(members) = self.producers.get(group) else { return Vec::new() };
-        let step = members.len().div_ceil(most).max(1);
+        let step = members.len().div_ceil(max).max(1);
         let some = members.iter().skip(turn % step).step_by(step);
         let mut some: Vec<_> = some.map(|(connection, client)| (*connection, client.user.clone())).collect();
         let first = (turn / step).checked_rem(some.len()).unwrap_or(0);
@@ -344,8 +344,8 @@ impl ClientTable {
     /// old connection may not be known to be lost yet.
     pub fn connections_of(&self, client_id: &str) -> Vec<ConnectionId> {
         /// Each gets its own copy of a reply.
-        const MOST: usize = 16;
-        self.memberships.newest_of(client_id, MOST).into_iter().rev().collect()
+        const MAX_CONNECTIONS: usize = 16;
+        self.memberships.newest_of(client_id, MAX_CONNECTIONS).into_iter().rev().collect()
     }
 
     /// (producers, consumers) connected.

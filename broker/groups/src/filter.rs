@@ -19,8 +19,8 @@ use evaluation::{Expression, Properties};
 use std::collections::BTreeMap;
 
 /// Bytes that an expression may have. Some thousand values fit into the list of an `IN`.
-pub const LONGEST: usize = 64 << 10;
-/// Most bytes of memory that a compiled expression takes for each byte of its text.
+pub const MAX_EXPRESSION_BYTES: usize = 64 << 10;
+/// Maximum number of bytes of memory that a compiled expression takes for each byte of its text.
 pub const COMPILED_SIZE: usize = 50;
 
 /// A compiled expression.
@@ -33,12 +33,12 @@ pub struct SqlFilter {
 
 /// Why an expression cannot be used, and where in it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("SQL92 expression, character {character}, at {place}: {why}")]
+#[error("SQL92 expression, character {character}, at {near}: {why}")]
 pub struct FilterError {
     /// The position in the expression, from 1.
     pub character: usize,
     /// The beginning of what stands there, or `the end`.
-    pub place: String,
+    pub near: String,
     pub why: String,
 }
 
@@ -56,16 +56,17 @@ impl FilterError {
         const SHOWN: usize = 20;
         let (before, rest) = expression.split_at_checked(at).unwrap_or((expression, ""));
         let shown: String = rest.chars().take(SHOWN).collect();
-        let place = if shown.is_empty() { "the end".to_owned() } else { format!("`{shown}`") };
-        FilterError { character: before.chars().count() + 1, place, why: why.into() }
+        let near = if shown.is_empty() { "the end".to_owned() } else { format!("`{shown}`") };
+        FilterError { character: before.chars().count() + 1, near, why: why.into() }
     }
 }
 
 impl SqlFilter {
-    /// Compiles an expression. It may have [`LONGEST`] bytes, and a limited number of nested brackets and operators.
+    /// Compiles an expression. It may have [`MAX_EXPRESSION_BYTES`] bytes, and a limited number of nested brackets and
+    /// operators.
     pub fn compile(expression: &str) -> Result<SqlFilter, FilterError> {
-        if expression.len() > LONGEST {
-            let why = format!("it has {} bytes: want at most {LONGEST}", expression.len());
+        if expression.len() > MAX_EXPRESSION_BYTES {
+            let why = format!("it has {} bytes: want at most {MAX_EXPRESSION_BYTES}", expression.len());
             return Err(FilterError::new(expression, 0, why));
         }
         let (names, condition) = parser::parse(expression)?;

@@ -44,7 +44,7 @@ pub use owed::{owed, owed_bytes, owed_since, owed_topics, readers_of};
 pub use own_retries::{OwnRetries, is_of_other_group};
 pub use pull::decision::{PullDecision, PullOutcome, decide};
 pub use pull::{NO_MEMORY, PullCause, PullRequest, Pulled, SMALL_READ, master_authority};
-pub use read_filter::{PullFilter, check_expression_type};
+pub use read_filter::{ReadFilter, check_expression_type};
 pub use reads::{Read, Reader, RecentReads};
 pub use retry_names::{created_for, has_retry_owners, retry_topics};
 pub use retry_readers::{Reading, RetryReaders};

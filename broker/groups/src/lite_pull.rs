@@ -7,7 +7,7 @@ use crate::{GroupQueue, Groups};
 use queues::Commit;
 
 /// Entries that one commit looks at. The client repeats it every 5 s.
-const MOST_ENTRIES: i64 = 65_536;
+const MAX_ENTRIES: i64 = 65_536;
 
 /// Gives a group its offset in a queue in which it has not got a message yet. Otherwise its next consumer would begin
 /// at the queue's end. A group without any offset in the topic may keep its progress elsewhere.
@@ -38,7 +38,7 @@ pub(super) fn behind_unwanted(groups: &Groups, commit: Commit<'_>) -> i64 {
     let queue = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
     let known = groups.unwanted.lock().end(&queue, &tags, offset);
     let mut next = known.unwrap_or(offset).max(passed);
-    let until = next.saturating_add(MOST_ENTRIES);
+    let until = next.saturating_add(MAX_ENTRIES);
     let in_log = replica.queues.get(topic, queue_id).local_bounds().map_or(0, |it| it.0);
     while (in_log..until).contains(&next) {
         let entries = replica.queues.get(topic, queue_id).local_entries(next, until - next).unwrap_or_default();

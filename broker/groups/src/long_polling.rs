@@ -17,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 type Queue = (Arc<str>, i32);
 
-/// Pulls that may wait on one connection. This is half of the answers that a connection may have under way, so that its
-/// heartbeats are still read.
-const OF_CONNECTION: usize = 8192;
-/// Longest wait of a pull. Clients give up after 30 s.
-const LONGEST: Duration = Duration::from_secs(30);
+/// Pulls that may wait on one connection. This is half of the responses that a connection may have under way, so that
+/// its heartbeats are still read.
+const MAX_PER_CONNECTION: usize = 8192;
+/// Maximum wait of a pull. Clients give up after 30 s.
+const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// The reader that a pull belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -77,7 +77,7 @@ pub struct PullPermit {
 
 /// How long a pull may wait that asks for `asked_ms` milliseconds: at most 30 s.
 pub fn max_wait(asked_ms: i64) -> Duration {
-    Duration::from_millis(asked_ms.max(0) as u64).min(LONGEST)
+    Duration::from_millis(asked_ms.max(0) as u64).min(MAX_WAIT)
 }
 
 impl LongPolling {
@@ -95,7 +95,7 @@ impl LongPolling {
     pub fn permit(&self, connection: u64) -> Option<PullPermit> {
         let mut table = self.table.lock();
         let taken = table.of_connection.entry(connection).or_default();
-        let free = *taken < OF_CONNECTION;
+        let free = *taken < MAX_PER_CONNECTION;
         *taken += usize::from(free);
         free.then(|| PullPermit { table: self.table.clone(), connection })
     }
@@ -138,7 +138,7 @@ impl LongPolling {
         }
     }
 
-    /// Answers all waiting pulls when the broker stops. Later pulls do not wait.
+    /// Responds to all waiting pulls when the broker stops. Later pulls do not wait.
     pub fn close(&self) {
         self.closed.cancel();
         self.wake_all();
@@ -253,10 +253,10 @@ mod tests {
     #[test]
     fn a_connection_s_pulls_leave_room_for_its_heartbeats() {
         let long_polling = LongPolling::default();
-        let mut permits: Vec<_> = (0..OF_CONNECTION).filter_map(|_| long_polling.permit(1)).collect();
+        let mut permits: Vec<_> = (0..MAX_PER_CONNECTION).filter_map(|_| long_polling.permit(1)).collect();
         assert_eq!(
             (permits.len(), long_polling.permit(1).is_none(), long_polling.permit(2).is_some()),
-            (OF_CONNECTION, true, true)
+            (MAX_PER_CONNECTION, true, true)
         );
         permits.pop();
         assert!(long_polling.permit(1).is_some());

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub enum CommittedBy {
     Pull,
     OneWayRequest,
-    /// The consumer waits for the answer, so the answer waits for the slaves.
+    /// The consumer waits for the response, so the response waits for the slaves.
     Request,
 }
 
@@ -111,7 +111,8 @@ impl Groups {
             let remark = format!("topic {topic}, queue {queue_id}, offset {offset}: there is none such");
             return Err(OperationError::Failed(remark));
         }
-        // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read ahead.
+        // Only a pull shows that the group has followed a reset. It may have stood at this offset before, and read
+        // ahead.
         let is_ignored = by != CommittedBy::Pull && self.replica.catalog.is_reset(group, topic, queue_id);
         // The slave that has had the pull has lowered its commit.
         let offset = if by == CommittedBy::Pull { offset } else { self.commit_before_fork(request) };

@@ -8,7 +8,7 @@ use crate::Groups;
 use crate::clients::ConnectionId;
 use crate::clients::departed::OtherSubscriptions;
 use crate::filter::subscription::TagFilter;
-use crate::read_filter::PullFilter;
+use crate::read_filter::ReadFilter;
 use node::clock::wall_ms;
 use proto::message::Record;
 use proto::properties;
@@ -16,12 +16,12 @@ use queues::{GetResult, MessageFilter, Replica};
 
 /// The filters of the members that choose differently, also of those that have just left.
 #[derive(Default)]
-pub struct OtherMembers(Vec<PullFilter>);
+pub struct OtherMembers(Vec<ReadFilter>);
 
 impl OtherMembers {
-    pub fn of(groups: &Groups, connection: ConnectionId, group: &str, topic: &str, own: &PullFilter) -> Self {
+    pub fn of(groups: &Groups, connection: ConnectionId, group: &str, topic: &str, own: &ReadFilter) -> Self {
         match own {
-            PullFilter::Tags(TagFilter::All) | PullFilter::Retries(_) => OtherMembers::default(),
+            ReadFilter::Tags(TagFilter::All) | ReadFilter::Retries(_) => OtherMembers::default(),
             _ => OtherMembers::whatever_it_reads(groups, connection, group, topic),
         }
     }
@@ -45,9 +45,9 @@ impl OtherMembers {
         // Expressions are compiled without the lock. A member whose expression is refused gets no message.
         OtherMembers(match others {
             OtherSubscriptions::These(subscriptions) => {
-                subscriptions.iter().filter_map(|it| PullFilter::of(it)).collect()
+                subscriptions.iter().filter_map(|it| ReadFilter::of(it)).collect()
             }
-            OtherSubscriptions::Unknown => vec![PullFilter::Tags(TagFilter::All)],
+            OtherSubscriptions::Unknown => vec![ReadFilter::Tags(TagFilter::All)],
         })
     }
 
@@ -56,7 +56,7 @@ impl OtherMembers {
     }
 
     /// Reads a queue from `offset` on with `get`, up to the first message that only other members want.
-    pub fn read(&self, own: &PullFilter, offset: i64, get: impl FnOnce(&dyn MessageFilter) -> GetResult) -> GetResult {
+    pub fn read(&self, own: &ReadFilter, offset: i64, get: impl FnOnce(&dyn MessageFilter) -> GetResult) -> GetResult {
         if !self.differ() {
             return get(own);
         }
@@ -77,8 +77,8 @@ pub fn knows_all_members(replica: &Replica) -> bool {
 
 /// Wants what any member wants.
 struct Anybody<'a> {
-    own: &'a PullFilter,
-    others: &'a [PullFilter],
+    own: &'a ReadFilter,
+    others: &'a [ReadFilter],
 }
 
 impl MessageFilter for Anybody<'_> {
@@ -91,7 +91,7 @@ impl MessageFilter for Anybody<'_> {
     }
 }
 
-fn wants(filter: &PullFilter, record: &[u8], examined: &mut usize) -> bool {
+fn wants(filter: &ReadFilter, record: &[u8], examined: &mut usize) -> bool {
     let tags = Record::decode(record).ok().and_then(|it| properties::get(it.properties, properties::TAGS));
     filter.wants_tags(properties::tags_code(tags)) && filter.wants_record(record, examined)
 }

@@ -13,7 +13,7 @@ use crate::filter::subscription::TAG;
 use crate::long_polling::NewestPull;
 use crate::other_members::OtherMembers;
 use crate::own_retries::OwnRetries;
-use crate::read_filter::PullFilter;
+use crate::read_filter::ReadFilter;
 use crate::reads::Reader;
 use crate::settings::is_reader;
 use crate::{GroupQueue, Groups, lite_pull, long_polling, page_cache};
@@ -26,7 +26,7 @@ use node::clock::monotonic_ms;
 use proto::body::SubscriptionGroupConfig;
 use proto::{BrokerId, MASTER_ID, Millis};
 use queues::{
-    Commit, Eventual, Gap, GetResult, GetStatus, LONGEST_DISPATCH, MessageBytes, Outcome, QueueState, ReadLimit,
+    Commit, DISPATCH_TIMEOUT, Eventual, Gap, GetResult, GetStatus, MessageBytes, Outcome, QueueState, ReadLimit,
     Replica,
 };
 use replica_choice::ReadableReplicas;
@@ -37,18 +37,18 @@ use tokio::time::Instant;
 
 /// A waiting pull reads the queue again this often, even if it is not woken, as in Java.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two checks whether there is memory for the answer.
+/// Time between two checks whether there is memory for the response.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a pull waits for the first heartbeat of its consumer.
 const HEARTBEAT_WAIT: Duration = Duration::from_secs(1);
-/// Heartbeats of its client after which a pull waits no longer. A stranger may send thousands of both.
-const MOST_HEARTBEATS: usize = 10;
+/// Heartbeats of its client after which a pull waits no longer. An unauthenticated peer may send thousands of both.
+const MAX_HEARTBEATS: usize = 10;
 /// See [`PullWait::Briefly`].
 const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// Reads in a row that may find only unwanted messages. Then the consumer hears how far the pull has come. If its
 /// connection broke before that, the next pull would begin at the same place.
-const MOST_VAIN_READS: usize = 64;
-/// Bytes of messages for a connection that leaves too much unread. With its header, such an answer is so small
+const MAX_FILTERED_READS: usize = 64;
+/// Bytes of messages for a connection that leaves too much unread. With its header, such a response is so small
 /// that it is always sent.
 pub const SMALL_READ: usize = 32 << 10;
 /// How long a pull beyond the end of its queue waits for the master's next lease. Heartbeats are more frequent.
@@ -56,7 +56,7 @@ const LEASE_WAIT: Duration = Duration::from_secs(1);
 /// How long a pull that does not wait for messages waits for a block of a pack. Java's tools hang up after 3 s.
 const BLOCK_WAIT: Duration = Duration::from_millis(2_500);
 /// No queue has a message at this offset, so a group that an operator has moved is never there.
-const NOWHERE: i64 = -1;
+const NO_OFFSET: i64 = -1;
 
 #[derive(Clone)]
 pub struct PullRequest {
@@ -81,7 +81,7 @@ struct Pull {
     request: PullRequest,
     topic: Arc<str>,
     group: Arc<SubscriptionGroupConfig>,
-    filter: PullFilter,
+    filter: ReadFilter,
     subscription: Option<Arc<Subscription>>,
     arrived: Millis,
 }
@@ -95,7 +95,7 @@ impl Checked {
 
 pub const NO_MEMORY: &str = "no memory for the answer: peers leave too much unread";
 
-/// The answer to a pull.
+/// The response to a pull.
 pub struct Pulled {
     pub outcome: PullOutcome,
     pub cause: PullCause,
@@ -118,12 +118,12 @@ pub enum PullCause {
 /// The result of one read of the queue.
 enum ReadAttempt {
     Eventual(Pulled),
-    /// There is no memory for the messages, because peers leave too much unread. The answer does not have them.
+    /// There is no memory for the messages, because peers leave too much unread. The response does not have them.
     Postponed(Pulled),
     /// The queue has nothing for the consumer yet. Read again from `next`.
     Nothing {
         next: i64,
-        answer: Pulled,
+        response: Pulled,
         wait: PullWait,
     },
 }
@@ -133,14 +133,14 @@ impl ReadAttempt {
     fn is_unread(&self) -> bool {
         matches!(
             self,
-            ReadAttempt::Nothing { answer: Pulled { cause: PullCause::Read(GetStatus::OffsetFoundNull), .. }, .. }
+            ReadAttempt::Nothing { response: Pulled { cause: PullCause::Read(GetStatus::OffsetFoundNull), .. }, .. }
         )
     }
 
-    /// The answer to a pull that does not wait for messages.
+    /// The response to a pull that does not wait for messages.
     fn at_once(self) -> Result<Pulled, OperationError> {
         match self {
-            ReadAttempt::Eventual(answer) | ReadAttempt::Nothing { answer, .. } => Ok(answer),
+            ReadAttempt::Eventual(response) | ReadAttempt::Nothing { response, .. } => Ok(response),
             ReadAttempt::Postponed(_) => Err(OperationError::Busy(NO_MEMORY.into())),
         }
     }
@@ -177,7 +177,7 @@ fn after_heartbeat(groups: &Arc<Groups>, caller: &Arc<dyn Caller>, request: Pull
             heartbeat.as_mut().enable();
             let in_time = match check(&groups, caller.id(), &request) {
                 Ok(checked) => return checked.of(&caller, request).start(&groups)?.wait().await,
-                Err(refused) if !lacks_heartbeat(&refused) || heartbeats == MOST_HEARTBEATS => return Err(refused),
+                Err(refused) if !lacks_heartbeat(&refused) || heartbeats == MAX_HEARTBEATS => return Err(refused),
                 Err(refused) => tokio::time::timeout_at(deadline, heartbeat).await.map_err(|_| refused),
             };
             if let Err(refused) = in_time {
@@ -246,13 +246,13 @@ impl Pull {
         if request.wait_ms.is_none() {
             return self.read_once(groups);
         }
-        let (next, answer) = match self.try_read(groups, request.offset) {
-            ReadAttempt::Eventual(answer) => return Ok(Eventual::Ready(answer)),
-            ReadAttempt::Postponed(answer) => (request.offset, answer),
-            ReadAttempt::Nothing { next, answer, .. } => (next, answer),
+        let (next, response) = match self.try_read(groups, request.offset) {
+            ReadAttempt::Eventual(response) => return Ok(Eventual::Ready(response)),
+            ReadAttempt::Postponed(response) => (request.offset, response),
+            ReadAttempt::Nothing { next, response, .. } => (next, response),
         };
         let Some(permit) = groups.long_polling.permit(self.caller.id()) else {
-            return Ok(Eventual::Ready(answer));
+            return Ok(Eventual::Ready(response));
         };
         let groups = groups.clone();
         Eventual::later(async move {
@@ -261,8 +261,8 @@ impl Pull {
         })
     }
 
-    /// Answers a pull that does not wait for messages. A producer may have its answer before the queue has the message,
-    /// so a master that finds nothing reads again once its queues are complete.
+    /// Responds to a pull that does not wait for messages. A producer may have its response before the queue has the
+    /// message, so a master that finds nothing reads again once its queues are complete.
     fn read_once(self, groups: &Arc<Groups>) -> Outcome<Pulled> {
         // Ask this before the read, because the queue may get the message in between.
         let undispatched = groups.replica.undispatched();
@@ -275,12 +275,12 @@ impl Pull {
         };
         let groups = groups.clone();
         Eventual::later(async move {
-            groups.replica.wait_dispatched(end, LONGEST_DISPATCH).await;
+            groups.replica.wait_dispatched(end, DISPATCH_TIMEOUT).await;
             self.try_read(&groups, self.request.offset).at_once()
         })
     }
 
-    /// Tools take an answer without messages for the end of the queue, so this one is refused if its pack stays away.
+    /// Tools take a response without messages for the end of the queue, so this one is refused if its pack stays away.
     async fn read_after_block(self, groups: Arc<Groups>) -> Result<Pulled, OperationError> {
         let PullRequest { queue_id, offset, .. } = self.request;
         let queue = groups.replica.queues.get(&self.topic, queue_id);
@@ -305,29 +305,29 @@ impl Pull {
         let mut deadline = began + limit;
         let wait_at = |offset| groups.long_polling.wait_at(&self.topic, self.request.queue_id, offset);
         let mut waiting_pull = wait_at(offset);
-        let mut vain_reads = 0;
+        let mut filtered_reads = 0;
         loop {
             if !waiting_pull.waits_for(offset) {
                 waiting_pull = wait_at(offset);
             }
             // A pull may already wait where an operator moves its group. The consumer is told all the same, because it
             // still has the messages from before.
-            if let Some(moved) = self.moved(groups, NOWHERE) {
+            if let Some(moved) = self.moved(groups, NO_OFFSET) {
                 return moved;
             }
             let (mut recheck_at, mut lacks_memory) = (Instant::now() + RECHECK_INTERVAL, false);
             let attempt = self.try_read(groups, offset);
             self.filter.shrink();
-            let answer = match attempt {
-                ReadAttempt::Postponed(answer) => {
+            let response = match attempt {
+                ReadAttempt::Postponed(response) => {
                     (recheck_at, lacks_memory) = (deadline, true);
-                    answer
+                    response
                 }
-                ReadAttempt::Eventual(answer) if answer.outcome != PullOutcome::Retry => return answer,
+                ReadAttempt::Eventual(response) if response.outcome != PullOutcome::Retry => return response,
                 ReadAttempt::Eventual(filtered) => {
                     let next = filtered.next_offset;
-                    vain_reads += 1;
-                    if next > offset && vain_reads == MOST_VAIN_READS {
+                    filtered_reads += 1;
+                    if next > offset && filtered_reads == MAX_FILTERED_READS {
                         return filtered;
                     }
                     if next > offset {
@@ -337,28 +337,28 @@ impl Pull {
                     }
                     Pulled { outcome: PullOutcome::NotFound, ..filtered }
                 }
-                ReadAttempt::Nothing { next, answer, wait } => {
+                ReadAttempt::Nothing { next, response, wait } => {
                     offset = next;
                     if wait == PullWait::Briefly {
                         deadline = deadline.min(began + SHORT_WAIT);
                     }
-                    answer
+                    response
                 }
             };
             if groups.long_polling.is_closed() {
-                return answer;
+                return response;
             }
             tokio::select! {
                 biased;
                 () = waiting_pull.woken(), if !lacks_memory => {}
                 () = self.memory(), if lacks_memory => {}
-                () = replaced(newest_pull.as_mut()) => return answer,
+                () = replaced(newest_pull.as_mut()) => return response,
                 () = tokio::time::sleep_until(recheck_at.min(deadline)) => {}
             }
             if Instant::now() >= deadline || self.has_old_filter(groups) {
-                return answer;
+                return response;
             }
-            vain_reads = 0;
+            filtered_reads = 0;
         }
     }
 
@@ -371,7 +371,7 @@ impl Pull {
         present.is_some_and(|it| !Arc::ptr_eq(&it.to, own))
     }
 
-    /// Ends when there is memory for an answer.
+    /// Ends when there is memory for a response.
     async fn memory(&self) {
         while self.caller.lacks_memory() {
             tokio::time::sleep(ROOM_CHECK_INTERVAL).await;
@@ -429,7 +429,7 @@ impl Pull {
         };
         groups.retry_readers.pulls(&self.request.group, &self.topic);
         // Before the read: queues that are complete afterwards may have lacked the consumer's offset during it.
-        let (authority, view) = standing(replica);
+        let (authority, view) = read_authority(replica);
         let began = std::time::Instant::now();
         let others = OtherMembers::of(groups, self.caller.id(), &self.request.group, &self.topic, &self.filter);
         let mut found = others.read(&self.filter, offset, |filter| {
@@ -491,7 +491,7 @@ impl Pull {
         found: GetResult,
     ) -> ReadAttempt {
         let PullDecision { outcome, next, wait } = decide(authority, found.status, offset, found.next_begin_offset);
-        let answer = Pulled {
+        let response = Pulled {
             outcome,
             cause: PullCause::Read(found.status),
             next_offset: next,
@@ -500,9 +500,9 @@ impl Pull {
             group_sys_flag: Some(self.group.group_sys_flag),
             messages: found.messages,
         };
-        // Messages of megabytes are copied only for an answer that can be sent.
-        if !self.caller.admits(answer.messages.iter().map(|message| message.len()).sum()) {
-            let empty = Pulled { next_offset: offset, messages: Vec::new(), ..answer };
+        // Messages of megabytes are copied only for a response that can be sent.
+        if !self.caller.admits(response.messages.iter().map(|message| message.len()).sum()) {
+            let empty = Pulled { next_offset: offset, messages: Vec::new(), ..response };
             return ReadAttempt::Postponed(Pulled {
                 outcome: PullOutcome::NotFound,
                 cause: PullCause::NoMemory,
@@ -517,8 +517,8 @@ impl Pull {
             groups.reads.pulled(reader, offset..next, &found.offsets, self.caller.client());
         }
         match wait {
-            PullWait::No => ReadAttempt::Eventual(answer),
-            PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, answer, wait },
+            PullWait::No => ReadAttempt::Eventual(response),
+            PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, response, wait },
         }
     }
 
@@ -559,7 +559,7 @@ async fn replaced(newest: Option<&mut NewestPull>) {
 }
 
 /// What this replica may tell a consumer about the end of a queue, and to which replicas it may send one.
-fn standing(replica: &Replica) -> (ReadAuthority, ReadableReplicas) {
+fn read_authority(replica: &Replica) -> (ReadAuthority, ReadableReplicas) {
     let reads_alone = replica.is_master() && !replica.live().slave_read_enable;
     let view = if reads_alone { ReadableReplicas::default() } else { ReadableReplicas::of(replica) };
     let authority = match replica.is_master() {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 type ExpressionOf = dyn Fn(&str) -> Option<Arc<SqlExpression>> + Send + Sync;
 
 /// The filter of a pull.
-pub enum PullFilter {
+pub enum ReadFilter {
     Tags(TagFilter),
     Sql(Arc<SqlFilter>),
     /// The SQL92 expression of a single request.
@@ -25,46 +25,47 @@ pub enum PullFilter {
     Retries(Box<ExpressionOf>),
 }
 
-impl PullFilter {
+impl ReadFilter {
     /// The filter of a request that comes with its own SQL92 expression.
-    pub fn own(expression: &str) -> Result<PullFilter, FilterError> {
+    pub fn own(expression: &str) -> Result<ReadFilter, FilterError> {
         let expression = SqlExpression::new(expression);
         expression.compiled()?;
         expression.forget_compiled();
-        Ok(PullFilter::Own(expression))
+        Ok(ReadFilter::Own(expression))
     }
 
     /// `None` if the subscription's expression is not valid.
-    pub(crate) fn of(subscription: &Subscription) -> Option<PullFilter> {
+    pub(crate) fn of(subscription: &Subscription) -> Option<ReadFilter> {
         match &subscription.filter {
-            Some(expression) => expression.compiled().ok().map(PullFilter::Sql),
-            None => subscription.tags().map(PullFilter::Tags),
+            Some(expression) => expression.compiled().ok().map(ReadFilter::Sql),
+            None => subscription.tags().map(ReadFilter::Tags),
         }
     }
 
-    /// Call this after each read, before the request waits or yields. Strangers may send thousands of long expressions.
+    /// Call this after each read, before the request waits or yields. Unauthenticated peers may send thousands of long
+    /// expressions.
     pub fn shrink(&self) {
-        if let PullFilter::Own(expression) = self {
+        if let ReadFilter::Own(expression) = self {
             expression.forget_compiled();
         }
     }
 }
 
-impl MessageFilter for PullFilter {
+impl MessageFilter for ReadFilter {
     fn wants_tags(&self, tags_code: i64) -> bool {
         match self {
-            PullFilter::Tags(tags) => tags.wants(tags_code),
-            PullFilter::Sql(_) | PullFilter::Own(_) | PullFilter::Retries(_) => true,
+            ReadFilter::Tags(tags) => tags.wants(tags_code),
+            ReadFilter::Sql(_) | ReadFilter::Own(_) | ReadFilter::Retries(_) => true,
         }
     }
 
     fn wants_record(&self, record: &[u8], examined: &mut usize) -> bool {
         let text = |record| Record::decode(record).map_or("", |it| it.properties);
         match self {
-            PullFilter::Tags(_) => true,
-            PullFilter::Sql(filter) => wants(filter, text(record), examined),
-            PullFilter::Own(expression) => expression.compiled().is_ok_and(|it| wants(&it, text(record), examined)),
-            PullFilter::Retries(expression_of) => {
+            ReadFilter::Tags(_) => true,
+            ReadFilter::Sql(filter) => wants(filter, text(record), examined),
+            ReadFilter::Own(expression) => expression.compiled().is_ok_and(|it| wants(&it, text(record), examined)),
+            ReadFilter::Retries(expression_of) => {
                 let text = text(record);
                 let filter = properties::get(text, properties::RETRY_TOPIC).and_then(expression_of);
                 // An expression that cannot be compiled is reported by pulls of its own topic.

@@ -16,7 +16,7 @@ use std::ops::Range;
 const RINGS: usize = 64;
 const ENTRIES: usize = 2_048;
 /// A read that has passed messages lists those that it has not passed. A longer list is left out.
-const MOST_LISTED: usize = 32;
+const MAX_LISTED: usize = 32;
 
 pub struct RecentReads([Mutex<VecDeque<Entry>>; RINGS]);
 
@@ -98,7 +98,7 @@ impl RecentReads {
 
     fn read(&self, reader: Reader<'_>, offsets: Range<i64>, delivered: impl ExactSizeIterator<Item = i64>, what: Read) {
         let is_whole = delivered.len() as i64 == offsets.end.saturating_sub(offsets.start);
-        if !offsets.is_empty() && (is_whole || delivered.len() <= MOST_LISTED) && !is_system_group(reader.group) {
+        if !offsets.is_empty() && (is_whole || delivered.len() <= MAX_LISTED) && !is_system_group(reader.group) {
             self.add(reader, offsets, (!is_whole).then(|| delivered.collect()), what);
         }
     }

@@ -12,10 +12,10 @@ const REMEMBERED_MS: Millis = 7_000;
 
 /// When each group has last asked. Only groups and topics that exist get here.
 #[derive(Default)]
-pub struct RetryReaders(Mutex<BTreeMap<Arc<str>, Asked>>);
+pub struct RetryReaders(Mutex<BTreeMap<Arc<str>, LastReads>>);
 
 #[derive(Default)]
-struct Asked {
+struct LastReads {
     pulled: Option<Millis>,
     /// By topic.
     popped: BTreeMap<Arc<str>, Millis>,
@@ -45,13 +45,15 @@ impl RetryReaders {
     pub fn present(&self, now: Millis) -> Vec<(Arc<str>, Reading)> {
         let is_recent = |at: &Millis| now.saturating_sub(*at) < REMEMBERED_MS;
         let mut groups = self.0.lock();
-        groups.retain(|_, asked| {
-            asked.pulled = asked.pulled.filter(is_recent);
-            asked.popped.retain(|_, at| is_recent(at));
-            asked.pulled.is_some() || !asked.popped.is_empty()
+        groups.retain(|_, last_reads| {
+            last_reads.pulled = last_reads.pulled.filter(is_recent);
+            last_reads.popped.retain(|_, at| is_recent(at));
+            last_reads.pulled.is_some() || !last_reads.popped.is_empty()
         });
-        let reading =
-            |it: &Asked| Reading { pulls_retries: it.pulled.is_some(), popped: it.popped.keys().cloned().collect() };
-        groups.iter().map(|(group, asked)| (group.clone(), reading(asked))).collect()
+        let reading = |it: &LastReads| Reading {
+            pulls_retries: it.pulled.is_some(),
+            popped: it.popped.keys().cloned().collect(),
+        };
+        groups.iter().map(|(group, last_reads)| (group.clone(), reading(last_reads))).collect()
     }
 }

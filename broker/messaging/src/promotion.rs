@@ -27,7 +27,8 @@ impl Broker {
         });
     }
 
-    /// For a slave with a fixed role: begins or ends its mastership, as [`queues::Replica::should_act_for_master`] has said.
+    /// For a slave with a fixed role: begins or ends its mastership, as [`queues::Replica::should_act_for_master`] has
+    /// said.
     pub fn act_for_master(&self, acts: bool) {
         assert!(self.config.is_fixed_slave(), "only the replica's task changes the mastership of other roles");
         let epoch = self.role.borrow().master_epoch;
@@ -116,8 +117,8 @@ async fn catch_up(broker: Arc<Broker>, mastership: Arc<Mastership>, revision: u6
         () = serve_backlog(&broker, &mastership) => {}
     }
     if mastership.lasts() {
-        if broker.clamp_offsets(revision) || !broker.pops.serves_pops() {
-            broker.pops.load_pops(&mastership);
+        if broker.clamp_offsets(revision) || !broker.pops.is_loaded() {
+            broker.pops.load(&mastership);
         }
         broker.groups.long_polling().wake_all();
     }
@@ -132,7 +133,7 @@ async fn serve_backlog(broker: &Broker, mastership: &Arc<Mastership>) {
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
             if broker.replica.has_too_few_in_sync() {
-                break broker.pops.load_pops(mastership);
+                break broker.pops.load(mastership);
             }
         }
     }

@@ -48,7 +48,7 @@ impl Delivery for Transfers {
 
     async fn round(&mut self, broker: &Arc<Broker>, mastership: &Arc<Mastership>) -> Duration {
         let mut pause = INTERVAL;
-        if !broker.replica.has_caught_up() || !broker.pops.serves_pops() {
+        if !broker.replica.has_caught_up() || !broker.pops.is_loaded() {
             return pause;
         }
         for (group, reading) in broker.groups.retry_readers().present(monotonic_ms()) {

@@ -4,7 +4,7 @@ use catalog::Catalog;
 use catalog::attributes::{has_priorities, priority_factor};
 use config::Config;
 use config::error::{OperationError, group_missing, topic_missing};
-use groups::PullFilter;
+use groups::ReadFilter;
 use groups::filter::{SQL92, TagFilter, is_tag};
 use proto::light_queue;
 use proto::topic::{is_brokers_group, perm};
@@ -65,16 +65,16 @@ pub fn check_set(replica: &Replica, named: &str) -> Result<(), OperationError> {
 }
 
 /// The filter of a pop, which contains its expression. As in RocketMQ, SQL92 needs no `enablePropertyFilter` here.
-pub(super) fn filter(expression_type: Option<&str>, expression: Option<&str>) -> Result<PullFilter, OperationError> {
+pub(super) fn filter(expression_type: Option<&str>, expression: Option<&str>) -> Result<ReadFilter, OperationError> {
     let failed =
         |why: String| OperationError::BadExpression(format!("parse the consumer's subscription failed: {why}"));
     let expression = expression.unwrap_or_default();
     match expression_type {
-        _ if expression.is_empty() => Ok(PullFilter::Tags(TagFilter::All)),
+        _ if expression.is_empty() => Ok(ReadFilter::Tags(TagFilter::All)),
         it if is_tag(it) => {
-            TagFilter::parse(expression).map(PullFilter::Tags).ok_or_else(|| failed(format!("`{expression}`")))
+            TagFilter::parse(expression).map(ReadFilter::Tags).ok_or_else(|| failed(format!("`{expression}`")))
         }
-        Some(SQL92) => PullFilter::own(expression).map_err(|it| failed(it.to_string())),
+        Some(SQL92) => ReadFilter::own(expression).map_err(|it| failed(it.to_string())),
         _ => Err(failed("the expression's type is neither TAG nor SQL92".to_owned())),
     }
 }

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Longest pause between two looks at the messages in flight. The wall clock may be set meanwhile.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// Maximum pause between two polls at the messages in flight. The wall clock may be set meanwhile.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Time between two searches for messages in flight that will never come again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -23,7 +23,7 @@ static FULL: LogLimiter = LogLimiter::new();
 
 impl Pops {
     /// From now on this master serves pops.
-    pub fn load_pops(&self, mastership: &Arc<Mastership>) {
+    pub fn load(&self, mastership: &Arc<Mastership>) {
         let Some(master) = self.master.get().filter(|master| Arc::ptr_eq(&master.mastership, mastership)) else {
             return;
         };
@@ -45,12 +45,12 @@ impl Pops {
     }
 
     /// The messages in flight, if this replica serves pops.
-    pub(crate) fn pop_state(&self) -> Option<Arc<PopState>> {
+    pub(crate) fn state(&self) -> Option<Arc<PopState>> {
         self.master.get()?.state.load_full()
     }
 
-    pub fn serves_pops(&self) -> bool {
-        self.pop_state().is_some()
+    pub fn is_loaded(&self) -> bool {
+        self.state().is_some()
     }
 
     /// Moves a group for an operator. It pops from its new offset on.
@@ -58,7 +58,7 @@ impl Pops {
         self.groups.note_reset(name, offset);
         let reset = |progress: &mut Progress| progress.reset(&name.group, &name.topic, name.queue_id, offset);
         let loaded = self.replica.catalog.edit(|progress| {
-            let state = self.pop_state();
+            let state = self.state();
             if state.is_none() {
                 reset(progress);
             }
@@ -75,41 +75,41 @@ impl Pops {
     /// Messages of a queue that a group has popped and not acknowledged.
     pub fn in_flight_in(&self, group: &str, topic: &str, queue_id: i32) -> usize {
         let name = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
-        self.pop_state().map_or(0, |it| it.table.lock().in_flight_in(&name))
+        self.state().map_or(0, |it| it.table.lock().in_flight_in(&name))
     }
 
     /// Messages in flight of each topic and group.
     pub fn in_flight(&self) -> Vec<(Arc<str>, Arc<str>, usize)> {
-        self.pop_state().map(|state| state.in_flight()).unwrap_or_default()
+        self.state().map(|state| state.in_flight()).unwrap_or_default()
     }
 
     /// Records in the catalog what has changed since the last call.
     pub fn record(&self) {
-        self.pop_state().inspect(|state| state.record());
+        self.state().inspect(|state| state.record());
     }
 
     /// Forgets what is in flight of a deleted topic.
     pub fn forget_topic(&self, topic: &str) {
-        self.pop_state().inspect(|state| state.with_table(|table| table.topic_was_deleted(topic)));
+        self.state().inspect(|state| state.with_table(|table| table.topic_was_deleted(topic)));
     }
 
     /// A new group of this name must not go on where this one was.
     pub fn forget_group(&self, group: &str) {
-        self.pop_state().inspect(|state| state.with_table(|table| table.offsets_were_deleted(group)));
+        self.state().inspect(|state| state.with_table(|table| table.offsets_were_deleted(group)));
     }
 
     /// See [`PopTable::claim`].
-    pub(crate) fn claim_pop(&self, state: &PopState, name: &GroupQueue, order: &PopOrder) -> Read {
+    pub(crate) fn claim(&self, state: &PopState, name: &GroupQueue, order: &PopOrder) -> Read {
         let config = self.replica.live();
-        let most = if config.enable_pop_message_threshold { config.pop_inflight_message_threshold } else { usize::MAX };
+        let max = if config.enable_pop_message_threshold { config.pop_inflight_message_threshold } else { usize::MAX };
         let (read, is_full) = state.with_offset(&self.replica.catalog, name, |table, committed| {
-            (table.claim(name, committed, order, most, wall_ms()), table.is_full())
+            (table.claim(name, committed, order, max, wall_ms()), table.is_full())
         });
         if read == Read::Full && is_full {
             FULL.log(|_| {
-                let most = state.in_flight().into_iter().max_by_key(|it| it.2);
+                let largest = state.in_flight().into_iter().max_by_key(|it| it.2);
                 let advice = "let that group acknowledge, reset its offsets, or delete it with them";
-                tracing::warn!(?most, advice, "too many popped messages are not acknowledged: no group gets more");
+                tracing::warn!(most = ?largest, advice, "too many popped messages are not acknowledged: no group gets more");
             });
         }
         read
@@ -118,7 +118,7 @@ impl Pops {
     /// Messages that a pop of this queue would still read.
     pub(crate) fn unpopped(&self, name: &GroupQueue, order: &PopOrder) -> i64 {
         let Some((min, end)) = self.replica.queues.get(&name.topic, name.queue_id).bounds() else { return 0 };
-        let next = match self.pop_state() {
+        let next = match self.state() {
             Some(state) => {
                 state.with_offset(&self.replica.catalog, name, |table, committed| table.next(name, order).or(committed))
             }
@@ -128,7 +128,7 @@ impl Pops {
     }
 }
 
-/// Its progress is in the table of pops, which [`Pops::load_pops`] loads.
+/// Its progress is in the table of pops, which [`Pops::load`] loads.
 #[derive(Default)]
 pub(crate) struct Redelivery;
 
@@ -139,8 +139,8 @@ impl Delivery for Redelivery {
     const IS_HANDED_OVER: bool = true;
 
     async fn round(&mut self, pops: &Arc<Pops>, master: &Arc<Master>) -> Duration {
-        let Some(state) = master.state.load_full() else { return LONGEST_PAUSE };
-        redelivery::round(pops, &master.mastership, &state).await.min(LONGEST_PAUSE)
+        let Some(state) = master.state.load_full() else { return MAX_PAUSE };
+        redelivery::round(pops, &master.mastership, &state).await.min(MAX_PAUSE)
     }
 
     async fn woken(pops: &Pops) {
@@ -152,7 +152,7 @@ impl Pops {
     /// See [`PopTable::sweep`].
     pub(crate) async fn sweep_regularly(&self, stop: CancellationToken) {
         while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
-            let Some(state) = self.pop_state() else { continue };
+            let Some(state) = self.state() else { continue };
             let queues = state.table.lock().queues();
             for part in queues.chunks(1_000) {
                 for name in part {

@@ -66,7 +66,7 @@ pub struct Pops {
     groups: Arc<Groups>,
     topics: Arc<Topics>,
     retries: Arc<Retries>,
-    links: Arc<dyn LiteConsumers>,
+    consumers: Arc<dyn LiteConsumers>,
     master: WhileMaster<Master>,
     held: Arc<HeldPops>,
     lite_topics: Mutex<LiteSubscriptions>,
@@ -87,13 +87,13 @@ impl Pops {
         groups: Arc<Groups>,
         topics: Arc<Topics>,
         retries: Arc<Retries>,
-        links: Arc<dyn LiteConsumers>,
+        consumers: Arc<dyn LiteConsumers>,
     ) -> Arc<Pops> {
         let (master, held, lite_topics, redeliveries) = Default::default();
-        Arc::new(Pops { replica, groups, topics, retries, links, master, held, lite_topics, redeliveries })
+        Arc::new(Pops { replica, groups, topics, retries, consumers, master, held, lite_topics, redeliveries })
     }
 
-    /// Call this whenever the replica's mastership has changed. Pops get messages after [`Pops::load_pops`].
+    /// Call this whenever the replica's mastership has changed. Pops get messages after [`Pops::load`].
     pub fn follow_mastership(&self) {
         let master = |mastership| Master { mastership, state: ArcSwapOption::empty(), loaded: Notify::new() };
         self.master.replace(self.replica.mastership().map(master));

@@ -15,7 +15,7 @@ const LIFETIME_MS: Millis = 180_000;
 /// How often silent clients are looked for.
 const EXPIRY_INTERVAL_MS: Millis = 10_000;
 /// Lite topics of all clients.
-const MOST: Limit<usize> = Limit { usual: 100_000, small: 5 };
+const MAX_SUBSCRIPTIONS: Limit<usize> = Limit { usual: 100_000, small: 5 };
 
 /// A client, as a consumer of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ impl LiteClient {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many lite topics: a client may read {quota}, and all clients of a broker {all}", all = MOST.get())]
+#[error("too many lite topics: a client may read {quota}, and all clients of a broker {all}", all = MAX_SUBSCRIPTIONS.get())]
 pub struct TooManyLiteTopics {
     pub quota: usize,
 }
@@ -75,7 +75,7 @@ impl LiteSubscriptions {
         let mut queues = before.clone();
         change(&mut queues);
         let count = self.count() - before.len() + queues.len();
-        if queues.len() > before.len() && (queues.len() > quota || count > MOST.get()) {
+        if queues.len() > before.len() && (queues.len() > quota || count > MAX_SUBSCRIPTIONS.get()) {
             return Err(TooManyLiteTopics { quota });
         }
         let removed: Vec<_> = before.difference(&queues).cloned().collect();

@@ -18,8 +18,8 @@ use catalog::{InFlight, InFlightRun, PopChange, PopProgress};
 use in_flight::InFlightMessages;
 use std::collections::BTreeMap;
 
-/// Longest id of an attempt that is kept. Clients send a UUID.
-const LONGEST_ATTEMPT_ID: usize = 64;
+/// Maximum id of an attempt that is kept. Clients send a UUID.
+const MAX_ATTEMPT_ID_BYTES: usize = 64;
 
 /// How a pop wants the messages of a queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -157,17 +157,17 @@ impl PopQueue {
     /// Whether earlier messages hold up a pop in order.
     pub(crate) fn is_blocked(&self, order: &PopOrder, now: i64) -> bool {
         let is_invisible = self.in_flight.visible_at().is_some_and(|(_, last)| last > now);
-        (is_invisible || self.in_flight.is_any_being_copied()) && !self.is_repeated(order)
+        (is_invisible || self.in_flight.is_any_being_copied()) && !self.is_retry(order)
     }
 
-    /// Whether the client has not got the answer to its last pop, and sends that again.
-    fn is_repeated(&self, order: &PopOrder) -> bool {
+    /// Whether the client has not got the response to its last pop, and sends that again.
+    fn is_retry(&self, order: &PopOrder) -> bool {
         matches!(order, PopOrder::InOrder { attempt_id: Some(_) }) && self.order == *order
     }
 
     /// When the messages in flight were popped, if that was by this attempt.
     pub(crate) fn popped_by(&self, order: &PopOrder) -> Option<i64> {
-        self.is_repeated(order).then(|| self.in_flight.runs().map(|run| run.message.pop_time).max())?
+        self.is_retry(order).then(|| self.in_flight.runs().map(|run| run.message.pop_time).max())?
     }
 
     /// Where a pop begins to read.
@@ -192,7 +192,7 @@ impl PopQueue {
         if read.from > self.begin(order) {
             return Vec::new();
         }
-        let is_repeated = self.is_repeated(order);
+        let is_retry = self.is_retry(order);
         let before = match order {
             PopOrder::Any => BTreeMap::new(),
             PopOrder::InOrder { .. } => self.in_flight.take_all(read.from..read.next),
@@ -200,7 +200,7 @@ impl PopQueue {
         let mut handed_out = Vec::with_capacity(read.wanted.len());
         for offset in read.wanted {
             let attempts = match before.get(offset) {
-                Some(message) if is_repeated || message.is_suspended => message.attempts,
+                Some(message) if is_retry || message.is_suspended => message.attempts,
                 Some(message) => message.attempts.saturating_add(1),
                 None if self.is_new(*offset) => 0,
                 None => continue,
@@ -280,9 +280,9 @@ impl PopQueue {
         self.order != PopOrder::Any
     }
 
-    /// At most `most` messages to copy. Call [`PopQueue::copied`] or [`PopQueue::not_copied`] for each.
-    pub(crate) fn take_due(&mut self, now: i64, most: usize) -> Vec<(i64, InFlight)> {
-        std::iter::from_fn(|| self.in_flight.begin_copy(now)).take(most).collect()
+    /// At most `max` messages to copy. Call [`PopQueue::copied`] or [`PopQueue::not_copied`] for each.
+    pub(crate) fn take_due(&mut self, now: i64, max: usize) -> Vec<(i64, InFlight)> {
+        std::iter::from_fn(|| self.in_flight.begin_copy(now)).take(max).collect()
     }
 
     pub(crate) fn copied(&mut self, offset: i64) {
@@ -314,7 +314,7 @@ impl PopQueue {
 fn short(order: &PopOrder) -> PopOrder {
     match order {
         PopOrder::InOrder { attempt_id } => {
-            PopOrder::InOrder { attempt_id: attempt_id.clone().filter(|it| it.len() <= LONGEST_ATTEMPT_ID) }
+            PopOrder::InOrder { attempt_id: attempt_id.clone().filter(|it| it.len() <= MAX_ATTEMPT_ID_BYTES) }
         }
         PopOrder::Any => PopOrder::Any,
     }

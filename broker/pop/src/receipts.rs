@@ -20,10 +20,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Messages that one request may acknowledge.
-const MOST_IN_BATCH: usize = 100_000;
+const MAX_IN_BATCH: usize = 100_000;
 /// Messages that are acknowledged under one lock. All other pops wait meanwhile.
-const MOST_AT_ONCE: usize = 256;
-/// Most bytes of a batch that may be answered at once. The acknowledgements of one pop have some hundred.
+const MAX_AT_ONCE: usize = 256;
+/// Maximum number of bytes of a batch that may be answered at once. The acknowledgements of one pop have some hundred.
 const SMALL_BATCH: usize = 4 * 1024;
 /// How long a message stays invisible for its copy to become a dead letter, in ms.
 const DEAD_LETTER_MS: i64 = 5_000;
@@ -57,8 +57,8 @@ impl Pops {
         self.when_loaded(move |pops, state| ack_one(pops, state, &message))
     }
 
-    /// Answers a usual batch at once. Others go to a blocking thread: they may name messages of many old queues, whose
-    /// store times are on the disk.
+    /// Responds to a usual batch at once. Others go to a blocking thread: they may name messages of many old queues,
+    /// whose store times are on the disk.
     /// `read` decodes the request of `size` bytes, which takes long, too.
     pub fn ack_batch(
         self: &Arc<Self>,
@@ -87,7 +87,7 @@ impl Pops {
         })
     }
 
-    /// The handle stays valid, so a change may be repeated, and its answer be lost. The result has the new time.
+    /// The handle stays valid, so a change may be repeated, and its response be lost. The result has the new time.
     pub fn change_invisible_time(self: &Arc<Self>, message: PoppedMessage, time: TimeChange) -> Outcome<ReceiptHandle> {
         self.when_loaded(move |pops, state| {
             // As in RocketMQ, a change that comes too late is no error.
@@ -101,7 +101,7 @@ impl Pops {
         self.when_loaded(move |pops, state| {
             let pop_time = handle(&pops.replica, &message.handle)?.pop_time;
             let is_inherited = || state.with_table(|table| table.is_inherited(pop_time));
-            // An earlier master may have had an acknowledgement that this one lacks, unless answers wait for slaves.
+            // An earlier master may have had an acknowledgement that this one lacks, unless responses wait for slaves.
             let needs_issuer = time.needs_issuer && !state.tables.confirms_updates();
             if needs_issuer && (state.issuer(pop_time, || None) != Issuer::ThisMaster || is_inherited()) {
                 return Err(OperationError::MessageMissing("an earlier master has issued this handle".into()));
@@ -133,19 +133,19 @@ impl Pops {
         })
     }
 
-    /// Acts at once, or when a new master knows what is in flight. Answers when the slaves have the result.
+    /// Acts at once, or when a new master knows what is in flight. Responds when the slaves have the result.
     fn when_loaded<T: Send + 'static>(
         self: &Arc<Self>,
-        answer: impl FnOnce(&Pops, &PopState) -> Result<T, OperationError> + Send + 'static,
+        operation: impl FnOnce(&Pops, &PopState) -> Result<T, OperationError> + Send + 'static,
     ) -> Outcome<T> {
         let master = self.as_master()?;
         if let Some(state) = master.state.load_full() {
-            return Ok(Eventual::confirmed(&state.tables, answer(self, &state)?));
+            return Ok(Eventual::confirmed(&state.tables, operation(self, &state)?));
         }
         let pops = self.clone();
         Eventual::later(async move {
             let state = master.until_loaded().await?;
-            Eventual::confirmed(&state.tables, answer(&pops, &state)?).wait().await
+            Eventual::confirmed(&state.tables, operation(&pops, &state)?).wait().await
         })
     }
 }
@@ -194,8 +194,8 @@ fn check_batch(replica: &Replica, request: BatchAckRequest) -> Result<Vec<BatchA
     check_set(replica, &request.broker_name)?;
     // A small request may name millions of messages.
     let messages: usize = request.acks.iter().map(BatchAck::count).sum();
-    if messages > MOST_IN_BATCH {
-        let remark = format!("a batch of {messages} acknowledgements: want at most {MOST_IN_BATCH}");
+    if messages > MAX_IN_BATCH {
+        let remark = format!("a batch of {messages} acknowledgements: want at most {MAX_IN_BATCH}");
         return Err(OperationError::InvalidArgument(remark));
     }
     Ok(request.acks)
@@ -204,7 +204,7 @@ fn check_batch(replica: &Replica, request: BatchAckRequest) -> Result<Vec<BatchA
 /// Whether a batch names few messages, and this master has handed out all of them. It then needs no look at the disk.
 fn is_quick(state: &PopState, acks: &[BatchAck]) -> bool {
     let is_own = |it: &BatchAck| state.issuer(it.pop_time, || None) == Issuer::ThisMaster;
-    acks.iter().all(is_own) && acks.iter().map(BatchAck::count).sum::<usize>() <= MOST_AT_ONCE
+    acks.iter().all(is_own) && acks.iter().map(BatchAck::count).sum::<usize>() <= MAX_AT_ONCE
 }
 
 /// Skips what cannot be acknowledged, as RocketMQ does.
@@ -226,7 +226,7 @@ fn ack_some(pops: &Pops, state: &PopState, acks: &[BatchAck]) {
         let Some(last) = offsets.last().map(|it| receipt(&replica.queues, state, &queue, *it, &handle)) else {
             continue;
         };
-        for some in offsets.chunks(MOST_AT_ONCE) {
+        for some in offsets.chunks(MAX_AT_ONCE) {
             let receipts: Vec<Receipt> = some.iter().map(|offset| Receipt { offset: *offset, ..last }).collect();
             acknowledge(&replica.catalog, &pops.held, state, &queue, &receipts, &handle);
         }

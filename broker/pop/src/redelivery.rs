@@ -16,7 +16,7 @@ use node::log_limiter::LogLimiter;
 use proto::body::{SkipReason, TopicConfig};
 use proto::message::{Message, Record};
 use proto::topic::RETRY_PREFIX;
-use queues::{Appends, InternalAppendError, Mastership, RETRY, Writer};
+use queues::{AppendError, Appends, Mastership, RETRY, Writer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ static ERRORS: LogLimiter = LogLimiter::new();
 #[derive(Debug, thiserror::Error)]
 enum CopyError {
     #[error(transparent)]
-    Append(#[from] InternalAppendError),
+    Append(#[from] AppendError),
     #[error("the retry topic cannot be created: {0}")]
     Topic(#[from] ChangeError),
     #[error("the retry topic cannot be created")]
@@ -91,16 +91,16 @@ impl Round {
         let (originals, copies): (Vec<_>, Vec<_>) = gathered.into_iter().unzip();
         if copies.len() > 1
             && !pops.replica.is_acting_master()
-            && let Ok(put) = writer.append(&copies)
+            && let Ok(append) = writer.append(&copies)
         {
-            self.copies.add(put);
+            self.copies.add(append);
             return self.done.extend(originals);
         }
         // One of them may be illegal, or a file of the log too small for all.
         for (due, copy) in originals.into_iter().zip(copies) {
             match append_or_send(&pops.replica, writer, copy, Some(&due.queue.group)) {
-                Ok(put) => put.into_iter().for_each(|it| self.copies.add(it)),
-                Err(InternalAppendError::Illegal(why)) => {
+                Ok(append) => append.into_iter().for_each(|it| self.copies.add(it)),
+                Err(AppendError::Illegal(why)) => {
                     let (topic, queue, offset) = (&due.queue.topic, due.queue.queue_id, due.offset);
                     tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again");
                     pops.groups.skip(&due.queue, offset..offset + 1, SkipReason::Lost);
@@ -235,10 +235,10 @@ fn copy(pops: &Pops, due: &DueMessage, retry: RetryQueue) -> Result<Option<Messa
     let is_complete = !replica.is_master() || replica.has_caught_up();
     let is_beyond_end = due.offset >= source.end();
     if is_beyond_end && !is_complete {
-        return Err(InternalAppendError::NotNow("this master's log is not confirmed yet".to_owned()).into());
+        return Err(AppendError::NotNow("this master's log is not confirmed yet".to_owned()).into());
     }
     // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
-    let record = source.record(due.offset).map_err(|error| InternalAppendError::NotNow(error.to_string()))?;
+    let record = source.record(due.offset).map_err(|error| AppendError::NotNow(error.to_string()))?;
     let (offsets, first) = (due.offset..due.offset + 1, source.first());
     if record.is_none() && (is_beyond_end || due.offset < first) {
         pops.groups.skip_gaps(&due.queue, &source.gaps_before(offsets.start, first.min(offsets.end)));

@@ -15,10 +15,10 @@ use crate::{Master, Pops};
 use bytes::Bytes;
 use config::Config;
 use config::error::OperationError;
-use groups::{Caller, GroupQueue, PullFilter, retry_topics};
+use groups::{Caller, GroupQueue, ReadFilter, retry_topics};
 use node::clock::wall_ms;
 use proto::pop::{MOST_MESSAGES, ORDER_REVIVE_QUEUE, OffsetInfo, ReceiptHandle};
-use queues::{Eventual, LONGEST_DISPATCH, Outcome, Replica};
+use queues::{DISPATCH_TIMEOUT, Eventual, Outcome, Replica};
 use read::Popped;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,18 +26,18 @@ use tokio::time::Instant;
 
 /// A waiting pop reads the queues again this often, even if it is not woken.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Time between two checks whether there is memory for the answer, whether the slaves confirm pops again, or whether
+/// Time between two checks whether there is memory for the response, whether the slaves confirm pops again, or whether
 /// another member has left a message.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Clients wait so much longer for an answer than they let the broker wait. A request that seems to be even later comes
-/// from a client with another time.
+/// Clients wait so much longer for a response than they let the broker wait. A request that seems to be even later
+/// comes from a client with another time.
 const CLIENTS_MARGIN_MS: i64 = 10_000;
 /// How long a request waits that seems to be late. Its client still waits, and its clock may only be slow.
-const SHORTEST_MS: i64 = 1_000;
-/// The answer leaves the broker so much before the client's time is up.
-const ANSWER_EARLIER_MS: i64 = 50;
+const MIN_WAIT_MS: i64 = 1_000;
+/// The response leaves the broker so much before the client's time is up.
+const RESPONSE_MARGIN_MS: i64 = 50;
 /// Queues that a request looks at before others get their turn. A topic may have 65,536.
-const QUEUES_PER_TURN: usize = 64;
+const QUEUES_PER_SLICE: usize = 64;
 
 #[derive(Clone, Default)]
 pub struct PopRequest {
@@ -71,7 +71,7 @@ struct Pop {
     caller: Arc<dyn Caller>,
     request: PopRequest,
     from: PoppedTopic,
-    filter: PullFilter,
+    filter: ReadFilter,
     order: PopOrder,
     deadline: Instant,
     /// The client whose lite topics are read, in place of the queues of `from`.
@@ -87,7 +87,7 @@ pub enum PollResult {
     Full,
 }
 
-/// The answer to a pop.
+/// The response to a pop.
 #[derive(Default)]
 pub struct Polled {
     pub result: PollResult,
@@ -98,7 +98,7 @@ pub struct Polled {
     /// The records, one after another.
     pub messages: Bytes,
     /// Whether an earlier pop with the same attempt id has had these messages.
-    pub is_repeated: bool,
+    pub is_retry: bool,
 }
 
 impl Pops {
@@ -113,18 +113,18 @@ impl Pops {
         let pops = self.clone();
         Eventual::later(async move {
             pops.topics.change(vec![create]).await?;
-            Pop::new(master, &pops.replica, caller, request)?.answer(&pops).await
+            Pop::new(master, &pops.replica, caller, request)?.respond(&pops).await
         })
     }
 }
 
 /// Whether a loop over queues lets other requests go on after the one at index `queue`.
-fn is_end_of_turn(queue: usize) -> bool {
-    queue % QUEUES_PER_TURN == QUEUES_PER_TURN - 1
+fn is_end_of_slice(queue: usize) -> bool {
+    queue % QUEUES_PER_SLICE == QUEUES_PER_SLICE - 1
 }
 
 /// Lets other requests go on. The runtime's budget keeps a connection from resuming thousands of requests in one turn.
-async fn end_turn() {
+async fn end_slice() {
     tokio::task::yield_now().await;
     tokio::task::coop::consume_budget().await;
 }
@@ -138,8 +138,8 @@ pub fn age(born_time: Option<i64>, poll_time: i64) -> i64 {
 /// When a request that may wait has to be answered.
 fn deadline(born_time: Option<i64>, poll_time: i64) -> Instant {
     // The client's clock may be fast. It does not wait longer for that.
-    let left = poll_time.saturating_sub(age(born_time, poll_time)).max(SHORTEST_MS).min(poll_time);
-    Instant::now() + groups::max_wait(left.saturating_sub(ANSWER_EARLIER_MS))
+    let left = poll_time.saturating_sub(age(born_time, poll_time)).max(MIN_WAIT_MS).min(poll_time);
+    Instant::now() + groups::max_wait(left.saturating_sub(RESPONSE_MARGIN_MS))
 }
 
 impl Pop {
@@ -162,22 +162,22 @@ impl Pop {
     }
 
     /// The messages in flight. `None` until the mastership has loaded them, and once it is over.
-    fn pop_state(&self) -> Option<Arc<PopState>> {
+    fn state(&self) -> Option<Arc<PopState>> {
         if self.master.mastership.lasts() { self.master.state.load_full() } else { None }
     }
 
     fn start(self, pops: &Arc<Pops>) -> Outcome<Polled> {
         let pops = pops.clone();
-        Eventual::later(async move { self.answer(&pops).await })
+        Eventual::later(async move { self.respond(&pops).await })
     }
 
-    async fn answer(self, pops: &Arc<Pops>) -> Result<Polled, OperationError> {
+    async fn respond(self, pops: &Arc<Pops>) -> Result<Polled, OperationError> {
         // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
-        let repeated = (!self.request.is_continued).then(|| self.read_again(pops));
-        if let Some(repeated) = repeated.filter(|repeated| repeated.has_messages()) {
-            return Ok(Polled { is_repeated: true, ..self.found(&pops.held, repeated).await? });
+        let retried = (!self.request.is_continued).then(|| self.read_again(pops));
+        if let Some(retried) = retried.filter(|retried| retried.has_messages()) {
+            return Ok(Polled { is_retry: true, ..self.found(&pops.held, retried).await? });
         }
-        // A producer may have its answer before the queue has the message. Ask before the read, as a pull does.
+        // A producer may have its response before the queue has the message. Ask before the read, as a pull does.
         let mut undispatched = pops.replica.undispatched();
         loop {
             let popped = self.read(pops).await;
@@ -188,7 +188,7 @@ impl Pop {
                 break;
             }
             let Some(end) = undispatched.take() else { return Ok(self.nothing(PollResult::Nothing)) };
-            Box::pin(pops.replica.wait_dispatched(end, LONGEST_DISPATCH)).await;
+            Box::pin(pops.replica.wait_dispatched(end, DISPATCH_TIMEOUT)).await;
         }
         let Some(_permit) = pops.groups.long_polling().permit(self.caller.id()) else {
             return Ok(self.nothing(PollResult::Full));
@@ -222,7 +222,7 @@ impl Pop {
                 return Ok(self.nothing(PollResult::Nothing));
             }
             if popped.is_unfinished {
-                end_turn().await;
+                end_slice().await;
                 continue;
             }
             // A message wakes one pop, whose member may leave it to another.
@@ -244,7 +244,7 @@ impl Pop {
         }
     }
 
-    /// Answers when the slaves know that the messages are in flight. After an error they come again when their
+    /// Responds when the slaves know that the messages are in flight. After an error they come again when their
     /// invisible time is over.
     async fn found(&self, held_pops: &HeldPops, mut popped: Popped) -> Result<Polled, OperationError> {
         popped.wake_others(held_pops);
@@ -254,7 +254,7 @@ impl Pop {
         }
         let Popped { pop_time, info, rest, body, .. } = popped;
         let handle = self.handle(pop_time);
-        Ok(Polled { result: PollResult::HasMessages, handle, info, rest, messages: body.freeze(), is_repeated: false })
+        Ok(Polled { result: PollResult::HasMessages, handle, info, rest, messages: body.freeze(), is_retry: false })
     }
 
     fn nothing(&self, result: PollResult) -> Polled {

@@ -21,7 +21,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Time between two looks at the revive topic.
+/// Time between two polls at the revive topic.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The timer topic is read from so long ago. An older record is read when a timer has brought it to the revive topic.
 const WINDOW_MS: i64 = 3 * 3_600_000;
@@ -30,14 +30,14 @@ const TICK_MS: i64 = 2_000;
 /// Entries that are read at a time.
 const BATCH: i64 = 1_024;
 /// Records before the last finished one that are looked at, to find the other finished ones of the same tick.
-const MOST_FINISHED: i64 = 20_000;
+const MAX_FINISHED: i64 = 20_000;
 
 impl Pops {
     /// Reads the records once in each mastership, and what timers deliver later.
     pub(crate) async fn take_over_from_rocketmq(self: &Arc<Self>, stop: CancellationToken) {
         let mut done = Weak::new();
         while stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
-            let Some(state) = self.pop_state() else { continue };
+            let Some(state) = self.state() else { continue };
             let (reading, present) = (self.clone(), Arc::downgrade(&state));
             let read = match done.ptr_eq(&present) {
                 true => node::task::blocking(move || read_late_ones(&reading, &state)).await,
@@ -71,7 +71,7 @@ fn take_over(pops: &Pops, state: &Arc<PopState>) -> Result<(), StoreError> {
     for mut queue in revive_queues(replica, &topic) {
         read(replica, &topic, queue.id, queue.last + 1, queue.end, &mut |kind, record| records.add(kind, record.body))?;
         read(replica, &topic, queue.id, queue.last, queue.last + 1, &mut |_, record| queue.last_due = due(record))?;
-        let earlier = (queue.last - MOST_FINISHED).max(0);
+        let earlier = (queue.last - MAX_FINISHED).max(0);
         read(replica, &topic, queue.id, earlier, queue.last + 1, &mut |kind, record| {
             if kind == PopRecord::CheckPoint && due(record) >= queue.last_due - TICK_MS {
                 records.add_finished(record.body);
@@ -88,7 +88,7 @@ fn take_over(pops: &Pops, state: &Arc<PopState>) -> Result<(), StoreError> {
             records.add(kind, record.body);
         }
     })?;
-    let is_still_master = pops.pop_state().is_some_and(|it| Arc::ptr_eq(&it, state));
+    let is_still_master = pops.state().is_some_and(|it| Arc::ptr_eq(&it, state));
     if is_still_master {
         put_in_flight(pops, state, records);
         state.with_table(|it| it.end_take_over());

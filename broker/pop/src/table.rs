@@ -10,18 +10,18 @@ use std::sync::Arc;
 use timers::SetBackDetector;
 
 /// Messages in flight of all groups. They take some 100 MB.
-const MOST: Limit<usize> = Limit { usual: 1_000_000, small: 40 };
-/// Beyond [`MOST`] a queue with so many messages in flight hands out no more. The others still do, so a group that
-/// acknowledges nothing does not stop them.
+const MAX_IN_FLIGHT: Limit<usize> = Limit { usual: 1_000_000, small: 40 };
+/// Beyond [`MAX_IN_FLIGHT`] a queue with so many messages in flight hands out no more. The others still do, so a group
+/// that acknowledges nothing does not stop them.
 const ORDINARY: Limit<usize> = Limit { usual: 1_000, small: 20 };
 /// Beyond this no queue hands out more.
-const MOST_IN_ALL: Limit<usize> = Limit { usual: 2 * MOST.usual, small: 2 * MOST.small };
+const MAX_IN_FLIGHT_TOTAL: Limit<usize> = Limit { usual: 2 * MAX_IN_FLIGHT.usual, small: 2 * MAX_IN_FLIGHT.small };
 
 /// Ranges of all queues that are acknowledged before this master has handed them out. They take some 4 MB. Further
 /// acknowledgements of that kind are ignored, so their messages come again.
-const MOST_DONE_AHEAD_IN_ALL: Limit<usize> = Limit { usual: 100_000, small: 10 };
+const MAX_DONE_AHEAD_TOTAL: Limit<usize> = Limit { usual: 100_000, small: 10 };
 
-/// The answer to a pop that wants to read a queue.
+/// The response to a pop that wants to read a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Read {
     From(i64),
@@ -67,7 +67,7 @@ struct Entry {
     /// The group's offset in the table of consumer offsets, when this was last compared with it.
     committed: i64,
     /// When to look at this queue again, at the latest. Each queue has one place in the schedule.
-    look_at: Option<i64>,
+    check_at: Option<i64>,
     /// Whether a pop was refused because too many messages are in flight.
     has_refused: bool,
 }
@@ -75,13 +75,13 @@ struct Entry {
 impl Entry {
     /// When something is due, if that is before the queue's place in the schedule. A place that is too early does no
     /// harm.
-    fn earlier_place(&self) -> Option<i64> {
-        self.queue.next_due().filter(|due| self.look_at.is_none_or(|place| *due < place))
+    fn earlier_check(&self) -> Option<i64> {
+        self.queue.next_due().filter(|due| self.check_at.is_none_or(|check_at| *due < check_at))
     }
 }
 
 /// Acknowledgements that are kept until the records of a RocketMQ master are read.
-const MOST_EARLY: usize = 100_000;
+const MAX_EARLY: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct PopTable {
@@ -147,13 +147,13 @@ impl PopTable {
     // ---- pops
 
     /// Lets a pop read a queue, if nobody else does. `committed` is the group's offset in the table of consumer
-    /// offsets. `most` is the number of messages that may be in flight in one queue.
+    /// offsets. `max` is the number of messages that may be in flight in one queue.
     pub(crate) fn claim(
         &mut self,
         name: &GroupQueue,
         committed: Option<i64>,
         order: &PopOrder,
-        most: usize,
+        max: usize,
         now: i64,
     ) -> Read {
         let Some(committed) = committed else {
@@ -165,10 +165,12 @@ impl PopTable {
         let in_flight = entry.queue.in_flight();
         let is_full = match order {
             PopOrder::Any => {
-                in_flight >= most || all >= MOST_IN_ALL.get() || (all >= MOST.get() && in_flight >= ORDINARY.get())
+                in_flight >= max
+                    || all >= MAX_IN_FLIGHT_TOTAL.get()
+                    || (all >= MAX_IN_FLIGHT.get() && in_flight >= ORDINARY.get())
             }
             // A queue that is popped in order delivers the same messages again.
-            PopOrder::InOrder { .. } => in_flight == 0 && all >= MOST_IN_ALL.get(),
+            PopOrder::InOrder { .. } => in_flight == 0 && all >= MAX_IN_FLIGHT_TOTAL.get(),
         };
         let claim = if is_full { None } else { Some(entry.queue.claim(order, now)) };
         entry.has_refused |= is_full;
@@ -295,7 +297,7 @@ impl PopTable {
         if self.queues.get(name).is_none_or(|entry| entry.committed != committed) {
             self.entry(name, committed);
         }
-        let has_room = self.done_ahead < MOST_DONE_AHEAD_IN_ALL.get();
+        let has_room = self.done_ahead < MAX_DONE_AHEAD_TOTAL.get();
         let ack = |queue: &mut PopQueue, it: &Receipt| match it.issuer {
             Issuer::EarlierMaster if !has_room => queue.ack(Receipt { issuer: Issuer::Doubtful, ..*it }),
             _ => queue.ack(*it),
@@ -306,7 +308,7 @@ impl PopTable {
             let is_early = |it: &(&Receipt, &ReceiptOutcome)| {
                 it.0.issuer == Issuer::EarlierMaster && *it.1 == ReceiptOutcome::Late
             };
-            let room = MOST_EARLY.saturating_sub(early.len());
+            let room = MAX_EARLY.saturating_sub(early.len());
             let acked = receipts.iter().zip(&outcomes).filter(is_early).take(room);
             early.extend(acked.map(|(receipt, _)| (name.clone(), receipt.offset)));
         }
@@ -327,7 +329,7 @@ impl PopTable {
     ) -> ReceiptOutcome {
         // A handle from an earlier master may add a message that is not known to be in flight. A doubtful one adds
         // none, so the table stays bounded.
-        let issuer = if self.in_flight >= MOST_IN_ALL.get() { Issuer::Doubtful } else { receipt.issuer };
+        let issuer = if self.in_flight >= MAX_IN_FLIGHT_TOTAL.get() { Issuer::Doubtful } else { receipt.issuer };
         self.entry(name, committed);
         self.update(name, |queue| queue.change(Receipt { issuer, ..receipt }, changed)).unwrap_or(ReceiptOutcome::Late)
     }
@@ -347,11 +349,11 @@ impl PopTable {
 
     // ---- messages whose time is over
 
-    /// At most `most` messages to copy to the retry topic, the longest due first.
-    pub(crate) fn due(&mut self, now: i64, most: usize) -> Due {
+    /// At most `max` messages to copy to the retry topic, the longest due first.
+    pub(crate) fn due(&mut self, now: i64, max: usize) -> Due {
         let mut due = Due::default();
         self.follow_clock(now);
-        while due.messages.len() < most
+        while due.messages.len() < max
             && let Some((_, name)) = self.schedule.first().filter(|it| it.0 <= now).cloned()
         {
             let Some(entry) = self.queues.get_mut(&name) else {
@@ -361,7 +363,7 @@ impl PopTable {
             if entry.queue.is_orderly() {
                 due.free.push(name.clone());
             } else {
-                let taken = entry.queue.take_due(now, most - due.messages.len()).into_iter();
+                let taken = entry.queue.take_due(now, max - due.messages.len()).into_iter();
                 due.messages.extend(taken.map(|(offset, message)| DueMessage { queue: name.clone(), offset, message }));
             }
             self.unschedule(&name);
@@ -398,7 +400,7 @@ impl PopTable {
 
     /// Whether so many messages are in flight that no queue hands out more.
     pub(crate) fn is_full(&self) -> bool {
-        self.in_flight >= MOST_IN_ALL.get()
+        self.in_flight >= MAX_IN_FLIGHT_TOTAL.get()
     }
 
     pub(crate) fn queues(&self) -> Vec<GroupQueue> {
@@ -467,7 +469,7 @@ impl PopTable {
         if !self.changed.contains(name) {
             self.changed.insert(name.clone());
         }
-        if entry.earlier_place().is_some() {
+        if entry.earlier_check().is_some() {
             self.reschedule(name);
         }
         Some(result)
@@ -476,15 +478,15 @@ impl PopTable {
     /// Gives the queue an earlier place in the schedule if it needs one.
     fn reschedule(&mut self, name: &GroupQueue) {
         let Some(entry) = self.queues.get_mut(name) else { return };
-        let Some(at) = entry.earlier_place() else { return };
-        if let Some(before) = entry.look_at.replace(at) {
+        let Some(at) = entry.earlier_check() else { return };
+        if let Some(before) = entry.check_at.replace(at) {
             self.schedule.remove(&(before, name.clone()));
         }
         self.schedule.insert((at, name.clone()));
     }
 
     fn unschedule(&mut self, name: &GroupQueue) {
-        if let Some(at) = self.queues.get_mut(name).and_then(|it| it.look_at.take()) {
+        if let Some(at) = self.queues.get_mut(name).and_then(|it| it.check_at.take()) {
             self.schedule.remove(&(at, name.clone()));
         }
     }

@@ -17,8 +17,8 @@ use tokio::sync::oneshot;
 pub(crate) const ANY_QUEUE: i32 = -1;
 
 /// Topics for which all pops together may wait. They take some 100 MB. A pop of lite topics may name thousands.
-const MOST_TOPICS: Limit<usize> = Limit { usual: 1 << 20, small: 100 };
-/// A pop with so few topics waits even beyond [`MOST_TOPICS`]. Ordinary pops have their own and the retry topics.
+const MAX_TOPICS: Limit<usize> = Limit { usual: 1 << 20, small: 100 };
+/// A pop with so few topics waits even beyond [`MAX_TOPICS`]. Ordinary pops have their own and the retry topics.
 const FEW_TOPICS: usize = 4;
 
 /// Which of several waiting pops gets a message.
@@ -89,7 +89,7 @@ impl WaitingPops {
         let (wake, woken) = oneshot::channel();
         let mut table = self.table.lock();
         let of_queue = table.pops.get(awaited).map_or(0, BTreeMap::len);
-        let names_too_many = retry_topics.len() > FEW_TOPICS && table.topics + retry_topics.len() >= MOST_TOPICS.get();
+        let names_too_many = retry_topics.len() > FEW_TOPICS && table.topics + retry_topics.len() >= MAX_TOPICS.get();
         if of_queue >= limits.of_queue || table.count >= limits.all || names_too_many {
             return None;
         }
@@ -251,7 +251,7 @@ mod tests {
     fn pops_of_many_lite_topics_share_a_limit_that_spares_the_others() {
         let it = Fixture { waiting: WaitingPops::new(WakeFirst::Oldest) };
         let awaited = GroupQueue { topic: "L".into(), group: "G".into(), queue_id: ANY_QUEUE };
-        let names: Vec<_> = (0..MOST_TOPICS.get() - 1).map(|it| it.to_string()).collect();
+        let names: Vec<_> = (0..MAX_TOPICS.get() - 1).map(|it| it.to_string()).collect();
         let lite = || it.waiting.wait(&awaited, &names, it.waiting.next_id(), LIMITS);
         let first = lite().expect("room");
         assert!(lite().is_none() && it.wait("G", 0).is_some());

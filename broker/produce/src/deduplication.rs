@@ -1,9 +1,9 @@
-//! Stores a send once if it is a repeat, and never drops one that may be new. [`Evidence`] says what decides.
+//! Stores a send once if it is a retry, and never drops one that may be new. [`Evidence`] says what decides.
 //!
-//! Whoever repeats a send, only the master looks it up, among the recent messages of its log ([`first_copies`]). A
+//! Whoever retries a send, only the master looks it up, among the recent messages of its log ([`first_copies`]). A
 //! repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
 
-pub(crate) mod answered;
+pub(crate) mod responses;
 
 use crate::Sends;
 use crate::send::request::SendRequest;
@@ -25,20 +25,20 @@ use tokio_util::sync::CancellationToken;
 
 /// How often a replica reads what its table lacks.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// RocketMQ's clients wait so many milliseconds for the answer to a send.
+/// RocketMQ's clients wait so many milliseconds for the response to a send.
 const CLIENT_TIMEOUT_MS: i64 = 3_000;
-/// Allows for coarse clocks, and for a repeat's way from its relay.
+/// Allows for coarse clocks, and for a retry's way from its relay.
 const AGE_MARGIN_MS: Millis = 250;
 
-/// Why a message that equals a stored one may be taken for its repeat.
+/// Why a message that equals a stored one may be taken for its retry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Evidence {
-    /// A relay has lost the answer to this very request, so the first copy has the same time of birth.
+    /// A relay has lost the response to this very request, so the first copy has the same time of birth.
     mark: Option<Repeat>,
     ids: Ids,
 }
 
-/// What a message's id says about a repeat of its client, which has another time of birth.
+/// What a message's id says about a retry of its client, which has another time of birth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ids {
     /// The id was made for one call of its producer.
@@ -65,7 +65,7 @@ impl Evidence {
         self.mark.is_some() || self.ids != Ids::SayNothing
     }
 
-    /// Whether a relay repeats the send.
+    /// Whether a relay retries the send.
     pub(super) fn is_marked(self) -> bool {
         self.mark.is_some()
     }
@@ -79,7 +79,7 @@ impl Evidence {
 impl Sends {
     /// Notes that a stored send is not answered with a success, so that its client may retry on the same connection.
     pub fn expect_retry(&self, sender: SocketAddr, stored: LogPosition) {
-        self.answered_repeats.lock().note_failure(sender, LogOffset::new(stored.begin)..LogOffset::new(stored.end));
+        self.retry_responses.lock().note_failure(sender, LogOffset::new(stored.begin)..LogOffset::new(stored.end));
     }
 }
 
@@ -88,7 +88,7 @@ pub fn deduplicates(config: &Config, topic: &TopicConfig) -> bool {
     attributes::deduplicates(topic).unwrap_or(config.deduplicate_sends) && group_of(&topic.topic_name).is_none()
 }
 
-/// The first copies of as many messages of a send as repeat one, from the first on. A failover may leave only the
+/// The first copies of as many messages of a send as have one, from the first on. A failover may leave only the
 /// beginning of a batch. With `has_queue` each attempt of a relay has gone to the same queue.
 pub(super) fn first_copies(
     sends: &Sends,
@@ -114,8 +114,9 @@ pub(super) fn first_copies(
     Ok(copies)
 }
 
-/// *Twins* are sends of one connection and one millisecond whose messages are [alike](proto::message::Identity). They
-/// are stored in their order, so a message's copy is the one behind those of its earlier twins.
+/// *Identical sends* are those of one connection and one millisecond whose messages are
+/// [alike](proto::message::Identity). They are stored in their order, so a message's copy is the one behind those of
+/// the earlier identical sends.
 fn copies_by_mark(
     replica: &Replica,
     recent: &RecentMessages<'_>,
@@ -124,8 +125,8 @@ fn copies_by_mark(
     mark: Repeat,
     has_queue: bool,
 ) -> Vec<LogSlice> {
-    // A deposed master has not counted twins, but it knows where it has appended. What lies there is the send's own as
-    // far as the next epoch has kept it, and other attempts lie behind.
+    // A deposed master has not counted identical sends, but it knows where it has appended. What lies there is the
+    // send's own as far as the next epoch has kept it, and other attempts lie behind.
     let (own_part, others_from) =
         mark.first_append.map_or((LogOffset::ZERO..LogOffset::ZERO, LogOffset::ZERO), |first| {
             let kept_to = replica.end_of_epoch(first.epoch).unwrap_or(LogOffset::MAX);
@@ -138,12 +139,12 @@ fn copies_by_mark(
     let copy = |(message, fingerprint): (&Message, &Fingerprint)| {
         let index = *seen.entry(*fingerprint).and_modify(|it| *it += 1).or_default();
         let slices = recent.twins(message, *fingerprint);
-        let mut twins: Vec<_> = slices.iter().filter_map(|it| Some((Record::decode(it).ok()?, it))).collect();
-        // The delivery of a timer is no further twin.
-        let stored_in = twins.first()?.0.topic;
-        twins.retain(|(record, _)| record.topic == stored_in);
-        let own = twins.iter().filter(|(record, _)| own_part.contains(&LogOffset::of(record))).nth(index);
-        let mut others = twins.iter().filter(|(record, _)| LogOffset::of(record) >= others_from);
+        let mut identical: Vec<_> = slices.iter().filter_map(|it| Some((Record::decode(it).ok()?, it))).collect();
+        // The delivery of a timer is no further identical send.
+        let stored_in = identical.first()?.0.topic;
+        identical.retain(|(record, _)| record.topic == stored_in);
+        let own = identical.iter().filter(|(record, _)| own_part.contains(&LogOffset::of(record))).nth(index);
+        let mut others = identical.iter().filter(|(record, _)| LogOffset::of(record) >= others_from);
         let (record, slice) = own.or_else(|| others.nth(mark.earlier_twins as usize * in_send[fingerprint] + index))?;
         let is_in_other_queue = has_queue && *message.topic == *record.topic && message.queue_id != record.queue_id;
         (!is_in_other_queue).then(|| LogSlice::clone(slice))
@@ -165,10 +166,10 @@ fn copies_by_ids(
         _ => recall_of(&replica.config, replica.store_host, &first)
             .is_none_or(|it| recent.copies(&it, replica.log.fingerprint(&it)).next().is_none()),
     };
-    let is_repeat = |message: &Message, first: Record<'_>| {
+    let is_retry = |message: &Message, first: Record<'_>| {
         let is_confirmed = LogOffset::of(&first) < replica.log.confirmed_to();
         let is_overdue = !is_confirmed && wall_ms() - first.store_timestamp >= CLIENT_TIMEOUT_MS;
-        sends.answered_repeats.lock().takes_for_repeat(&first, message.born_host, is_overdue)
+        sends.retry_responses.lock().takes_for_retry(&first, message.born_host, is_overdue)
     };
     let first_copy = |(message, fingerprint): (&Message, &Fingerprint)| {
         let mut copies = recent.copies(message, *fingerprint).filter(|it| Record::decode(it).is_ok_and(counts));
@@ -177,7 +178,7 @@ fn copies_by_ids(
             Ids::Unique => true,
             // Two copies show that this application sends equal messages on purpose.
             Ids::SaidToBeUnique => {
-                copies.next().is_none() && Record::decode(first).is_ok_and(|it| is_repeat(message, it))
+                copies.next().is_none() && Record::decode(first).is_ok_and(|it| is_retry(message, it))
             }
         })
     };
@@ -199,7 +200,7 @@ pub(super) fn awaits_transactions(sends: &Sends, topic: &TopicConfig, send: &Sen
 }
 
 impl Sends {
-    /// Keeps this replica ready to recognize repeats, in any role.
+    /// Keeps this replica ready to recognize retries, in any role.
     pub(crate) async fn follow_log(&self, stop: CancellationToken) {
         loop {
             // Dispatch continues only a table that has caught up, and the log grows during a long read.

@@ -16,7 +16,7 @@ pub use send::{
     Accepted, Appended, Obstacle, PerSend, Prerequisite, SendOrigin, SendRequest, Stored, TopicTemplate, check_size,
 };
 
-use deduplication::answered::AnsweredRepeats;
+use deduplication::responses::RetryResponses;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use groups::Groups;
@@ -37,7 +37,7 @@ pub struct Sends {
     groups: Arc<Groups>,
     topics: Arc<Topics>,
     transactions: Arc<Transactions>,
-    answered_repeats: Mutex<AnsweredRepeats>,
+    retry_responses: Mutex<RetryResponses>,
     light_queues: Mutex<ComingQueues>,
     topic_rates: Mutex<Rates>,
     user_rates: Mutex<Rates>,
@@ -52,13 +52,13 @@ impl Sends {
         topics: Arc<Topics>,
         transactions: Arc<Transactions>,
     ) -> Arc<Sends> {
-        let (answered_repeats, light_queues, topic_rates, user_rates, owed) = Default::default();
+        let (retry_responses, light_queues, topic_rates, user_rates, owed) = Default::default();
         Arc::new(Sends {
             replica,
             groups,
             topics,
             transactions,
-            answered_repeats,
+            retry_responses,
             light_queues,
             topic_rates,
             user_rates,

@@ -50,8 +50,8 @@ pub enum Obstacle {
 }
 
 impl Sends {
-    /// Appends sends in their order, with `epoch` just at that master epoch. An error stands for a send that could not be
-    /// read.
+    /// Appends sends in their order, with `epoch` just at that master epoch. An error stands for a send that could not
+    /// be read.
     pub fn append(
         self: &Arc<Self>,
         epoch: Option<Epoch>,

@@ -68,7 +68,7 @@ impl Confirmation {
                     _ => Durability::CopyTimeout,
                 },
                 Ack::SlaveNotAvailable => Durability::NoSlave,
-                // The flush does not matter then, because what this disk has may still be cut.
+                // The flush does not matter then, because what this disk has may still be truncated.
                 Ack::Deposed => return Ok(Durability::Deposed),
             };
             match (copied, mastership.writer.flushed(end.0, began).await) {

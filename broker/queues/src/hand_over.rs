@@ -1,7 +1,7 @@
 //! Pauses deliveries and pops for a planned change of master, and passes their progress on to the successor (S10).
 //!
-//! Slaves get progress for which no response waits some 50 ms late, and a planned change takes less. The successor would
-//! deliver the last messages a second time.
+//! Slaves get progress for which no response waits some 50 ms late, and a planned change takes less. The successor
+//! would deliver the last messages a second time.
 
 use crate::{Mastership, Replica};
 use catalog::sync::SyncVersion;

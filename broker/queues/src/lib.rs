@@ -49,7 +49,7 @@ pub use ha::{Ack, Refusal, Role, SlaveStatus, TooFewInSync, WritePermit};
 pub use hand_over::PopPermit;
 pub use load::PackSource;
 pub use local::log_position;
-pub use log::{LONGEST_DISPATCH, Log};
+pub use log::{DISPATCH_TIMEOUT, Log};
 pub use log_offset::LogOffset;
 pub use mastership::{Mastership, QueueState};
 pub use operation::{Eventual, Outcome};
@@ -62,7 +62,7 @@ pub use store::{
     MessageFilter, PutError, RecentMessages, StoreError,
 };
 pub use while_master::WhileMaster;
-pub use writer::{Appends, InternalAppend, InternalAppendError, Writer, own_message};
+pub use writer::{Append, AppendError, Appends, Writer, own_message};
 
 use catalog::{Catalog, PackTable, Settings, attributes};
 use load::Loader;

@@ -8,7 +8,7 @@ use store::{Fingerprint, LogSlice, RecentMessages, Store, StoreError};
 
 /// How long a reader waits until the queues have what was acknowledged before its request. Usually that takes less than
 /// a millisecond. While the disk is busy, the first message of a queue may take much longer.
-pub const LONGEST_DISPATCH: Duration = Duration::from_millis(400);
+pub const DISPATCH_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The commit log of one replica, for reading.
 pub struct Log {
@@ -86,7 +86,7 @@ impl Log {
 
 impl Replica {
     /// The log offset up to which this master's queues still lack acknowledged messages. `None` if they have all, and
-    /// on a slave. A queue gets a message moments after the producer's answer.
+    /// on a slave. A queue gets a message moments after the producer's response.
     pub fn undispatched(&self) -> Option<LogOffset> {
         let end = self.log.confirmed_to();
         (self.is_master() && self.log.dispatched_to() < end).then_some(end)
@@ -95,7 +95,7 @@ impl Replica {
     /// Waits a moment for the messages that [`Replica::undispatched`] tells of.
     pub async fn until_queues_are_complete(&self) {
         if let Some(end) = self.undispatched() {
-            self.wait_dispatched(end, LONGEST_DISPATCH).await;
+            self.wait_dispatched(end, DISPATCH_TIMEOUT).await;
         }
     }
 

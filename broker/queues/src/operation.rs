@@ -14,11 +14,11 @@ pub enum Eventual<T> {
 }
 
 impl<T> Eventual<T> {
-    pub fn later(answer: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
-        Ok(Eventual::Pending(Box::pin(answer)))
+    pub fn later(result: impl Future<Output = Result<T, OperationError>> + Send + 'static) -> Outcome<T> {
+        Ok(Eventual::Pending(Box::pin(result)))
     }
 
-    /// Answers once no successor can forget what the operation has changed or seen in the tables (S13).
+    /// Responds once no successor can forget what the operation has changed or seen in the tables (S13).
     pub fn confirmed(tables: &Leadership, value: T) -> Eventual<T>
     where
         T: Send + 'static,
@@ -32,7 +32,7 @@ impl<T> Eventual<T> {
     pub async fn wait(self) -> Result<T, OperationError> {
         match self {
             Eventual::Ready(value) => Ok(value),
-            Eventual::Pending(answer) => answer.await,
+            Eventual::Pending(result) => result.await,
         }
     }
 }

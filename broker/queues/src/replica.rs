@@ -161,7 +161,7 @@ impl Replica {
         self.is_master() || self.is_acting_master()
     }
 
-    /// Bytes of messages after which an answer to a consumer ends. It has to fit a frame.
+    /// Bytes of messages after which a response to a consumer ends. It has to fit a frame.
     pub fn largest_read(&self) -> usize {
         self.live().max_transfer_bytes_on_message_in_memory.min(proto::MAX_FRAME / 2)
     }

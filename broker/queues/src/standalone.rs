@@ -161,7 +161,7 @@ impl Peers for NoPeers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::InternalAppendError;
+    use crate::AppendError;
 
     #[tokio::test]
     async fn what_a_writer_has_confirmed_is_in_its_queue_after_a_restart() {
@@ -179,7 +179,7 @@ mod tests {
         let earlier = broker.mastership();
         broker.depose(true);
         let late = earlier.writer.append(&[broker.message("T", &[], "late")]);
-        assert!(matches!(late, Err(InternalAppendError::NotNow(_))) && earlier.writer.is_superseded());
+        assert!(matches!(late, Err(AppendError::NotNow(_))) && earlier.writer.is_superseded());
         broker.append(&[broker.message("T", &[], "new")]).await;
         assert_eq!(broker.bodies("T", 0), ["new"]);
     }

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 const CONFIRMATION_RETRY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
-pub enum InternalAppendError {
+pub enum AppendError {
     /// Nothing was appended. The append may succeed later, or on another replica.
     #[error("{0}")]
     NotNow(String),
@@ -40,15 +40,15 @@ pub(crate) enum Flushed {
 
 /// An append that may not be confirmed yet.
 #[derive(Clone, Copy, Debug)]
-pub struct InternalAppend {
+pub struct Append {
     permit: WritePermit,
     end: Offset,
 }
 
-impl InternalAppend {
+impl Append {
     /// Whether both appends belong to one uninterrupted mastership. Only then does the confirmation of the later one
     /// cover the earlier one.
-    fn is_same_mastership(&self, other: &InternalAppend) -> bool {
+    fn is_same_mastership(&self, other: &Append) -> bool {
         self.permit.mastership_id == other.permit.mastership_id
     }
 }
@@ -56,14 +56,14 @@ impl InternalAppend {
 /// Appends that are confirmed together.
 #[derive(Debug, Default)]
 pub struct Appends {
-    last: Option<InternalAppend>,
+    last: Option<Append>,
     /// Whether mastership was lost and won between two appends. It is then unknown whether the log keeps the earlier
     /// ones.
     torn: bool,
 }
 
 impl Appends {
-    pub fn add(&mut self, append: InternalAppend) {
+    pub fn add(&mut self, append: Append) {
         self.torn |= self.last.is_some_and(|it| !it.is_same_mastership(&append));
         self.last = Some(append);
     }
@@ -124,14 +124,14 @@ impl Writer {
 
     /// Appends messages for any queues without a gap between them, so that replicas get them together. Does not wait
     /// for their confirmation.
-    pub fn append(&self, messages: &[Message]) -> Result<InternalAppend, InternalAppendError> {
-        let not_now = |refusal: Refusal| InternalAppendError::NotNow(refusal.to_string());
+    pub fn append(&self, messages: &[Message]) -> Result<Append, AppendError> {
+        let not_now = |refusal: Refusal| AppendError::NotNow(refusal.to_string());
         let permit = self.admit().map_err(not_now)?;
         let messages = storable(messages);
         let appended = self.append_unannounced(&messages).map_err(|error| match error {
-            PutError::Illegal(_) => InternalAppendError::Illegal(error.to_string()),
+            PutError::Illegal(_) => AppendError::Illegal(error.to_string()),
             PutError::Closed(_) | PutError::NotWritable(_) | PutError::DiskFull(_) => {
-                InternalAppendError::NotNow(error.to_string())
+                AppendError::NotNow(error.to_string())
             }
         })?;
         self.store.announce();
@@ -139,19 +139,19 @@ impl Writer {
             self.statistics.put(&message.topic, 1, message.body.len());
             self.metrics.put(&message.topic, std::slice::from_ref(message));
         }
-        Ok(InternalAppend { permit, end: appended.end })
+        Ok(Append { permit, end: appended.end })
     }
 
     /// Appends messages together, and waits until they are confirmed.
-    pub async fn append_confirmed(&self, messages: &[Message]) -> Result<(), InternalAppendError> {
+    pub async fn append_confirmed(&self, messages: &[Message]) -> Result<(), AppendError> {
         let appends = Appends { last: Some(self.append(messages)?), torn: false };
-        let deposed = || InternalAppendError::NotNow("this replica is not the master any more".to_owned());
+        let deposed = || AppendError::NotNow("this replica is not the master any more".to_owned());
         self.all_confirmed(&appends).await.then_some(()).ok_or_else(deposed)
     }
 
     /// Waits until this append and everything before it is confirmed, for at most `slaveTimeout`. With a fixed role the
     /// disk may take `syncFlushTimeout` more.
-    pub async fn confirmed(&self, append: InternalAppend) -> Ack {
+    pub async fn confirmed(&self, append: Append) -> Ack {
         let ack = self.replication.acknowledged(append.permit, append.end).await;
         if self.config.has_controllers() || matches!(ack, Ack::Timeout | Ack::Deposed) {
             return ack;
@@ -184,7 +184,7 @@ impl Writer {
     /// Like [`Writer::confirmed`], for all that the log has now.
     pub async fn log_confirmed(&self) -> Ack {
         match self.replication.admit() {
-            Ok(permit) => self.confirmed(InternalAppend { permit, end: self.store.max_offset() }).await,
+            Ok(permit) => self.confirmed(Append { permit, end: self.store.max_offset() }).await,
             Err(Refusal::TooFewInSync(_)) => Ack::Timeout,
             Err(Refusal::NotMaster(_)) => Ack::Deposed,
         }

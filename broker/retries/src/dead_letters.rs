@@ -10,9 +10,7 @@ use node::clock::monotonic_ms;
 use proto::Millis;
 use proto::message::{Message, Record};
 use proto::topic::{DEAD_LETTER_GROUP, DLQ_PREFIX};
-use queues::{
-    Appends, ByTags, InternalAppendError, LogOffset, Mastership, Queue, ReadLimit, Replica, Writer, expires_unread,
-};
+use queues::{AppendError, Appends, ByTags, LogOffset, Mastership, Queue, ReadLimit, Replica, Writer, expires_unread};
 use std::sync::Arc;
 use timers::send_to_other_master;
 
@@ -75,13 +73,14 @@ impl Retries {
         }
     }
 
-    /// For a set that retires: sends dead letters to other sets, for about a second. The error says why one was not taken.
+    /// For a set that retires: sends dead letters to other sets, for about a second. The error says why one was not
+    /// taken.
     pub async fn send_dead_letters_away(self: &Arc<Self>) -> Result<(), String> {
-        const LONGEST_MS: Millis = 1_000;
+        const TIME_SLICE_MS: Millis = 1_000;
         let _alone = self.moving_dead_letters.lock().await;
         let mastership =
             self.replica.own_mastership().filter(|_| self.replica.has_caught_up()).ok_or("no master, or a new one")?;
-        let (sending, until) = (self.replica.clone(), monotonic_ms() + LONGEST_MS);
+        let (sending, until) = (self.replica.clone(), monotonic_ms() + TIME_SLICE_MS);
         let send_some = move || {
             let mut queues = unmoved(&sending);
             let sent = queues.iter_mut().try_for_each(|queue| {
@@ -94,7 +93,7 @@ impl Retries {
                 }
                 Ok(())
             });
-            (queues, sent.map_err(|error: InternalAppendError| error.to_string()))
+            (queues, sent.map_err(|error: AppendError| error.to_string()))
         };
         let (moved, sent) = node::task::blocking(send_some).await.map_err(|error| error.to_string())?;
         note_moved(&mastership, &moved);
@@ -130,12 +129,12 @@ fn append_all(replica: &Replica, writer: &Writer, below: LogOffset) -> (Vec<Unmo
 fn move_next(
     replica: &Replica,
     queue: &mut Unmoved,
-    mut copy: impl FnMut(Message) -> Result<(), InternalAppendError>,
-) -> Result<(), InternalAppendError> {
+    mut copy: impl FnMut(Message) -> Result<(), AppendError>,
+) -> Result<(), AppendError> {
     let one = ReadLimit { messages: 1, bytes: usize::MAX };
     let found = queue.in_replica(replica).read_stored(queue.offset, one, &ByTags(&|_| true));
     if found.next_begin_offset <= queue.offset {
-        return Err(InternalAppendError::NotNow(format!("offset {} cannot be read", queue.offset)));
+        return Err(AppendError::NotNow(format!("offset {} cannot be read", queue.offset)));
     }
     for record in found.messages.iter().filter_map(|it| Record::decode(it).ok()) {
         copy(record.to_message())?;

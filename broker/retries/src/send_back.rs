@@ -1,7 +1,7 @@
 //! A message that a consumer could not consume is delivered to its group again after a while. After too many
 //! attempts it goes to the group's dead-letter topic.
 //!
-//! The consumer moves on when it gets the answer. So the copy is confirmed before that, like any producer's message
+//! The consumer moves on when it gets the response. So the copy is confirmed before that, like any producer's message
 //! (S3).
 
 use crate::Retries;
@@ -14,7 +14,7 @@ use proto::body::TopicConfig;
 use proto::message::{Message, Record, RecordCheck, check, offset_message_id};
 use proto::properties;
 use proto::topic::{dlq_topic, perm, retry_topic};
-use queues::{Ack, InternalAppendError, LogOffset, MessageBytes, Replica, Writer};
+use queues::{Ack, AppendError, LogOffset, MessageBytes, Replica, Writer};
 use std::net::SocketAddr;
 use topics::check_group_name;
 
@@ -37,8 +37,8 @@ pub struct FailedMessage {
 }
 
 impl Retries {
-    /// Stores the message again. A consumer that is refused sends a copy itself, so this is not left to the next master.
-    /// `is_popped` says whether the group has messages of a queue in flight.
+    /// Stores the message again. A consumer that is refused sends a copy itself, so this is not left to the next
+    /// master. `is_popped` says whether the group has messages of a queue in flight.
     pub async fn send_back(&self, request: &FailedMessage, is_popped: IsPopped<'_>) -> Result<(), OperationError> {
         // As in RocketMQ, a group without retry queues wants no copy at all.
         store_again(self, request, 0, is_popped).await
@@ -193,11 +193,11 @@ fn origin(catalog: &Catalog, message: &Message) -> Option<String> {
 }
 
 async fn append(writer: &Writer, message: Message) -> Result<(), OperationError> {
-    let put = writer.append(&[message]).map_err(|error| match error {
-        InternalAppendError::NotNow(why) => OperationError::Failed(format!("SERVICE_NOT_AVAILABLE: {why}")),
-        InternalAppendError::Illegal(why) => OperationError::Failed(format!("MESSAGE_ILLEGAL: {why}")),
+    let append = writer.append(&[message]).map_err(|error| match error {
+        AppendError::NotNow(why) => OperationError::Failed(format!("SERVICE_NOT_AVAILABLE: {why}")),
+        AppendError::Illegal(why) => OperationError::Failed(format!("MESSAGE_ILLEGAL: {why}")),
     })?;
-    match writer.confirmed(put).await {
+    match writer.confirmed(append).await {
         Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
         // The consumer then sends a copy itself. The message may come twice, but it is not lost.
         Ack::Timeout => Err(OperationError::Failed("FLUSH_SLAVE_TIMEOUT".into())),

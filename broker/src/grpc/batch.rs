@@ -85,7 +85,7 @@ impl Batch {
 impl Drop for Batch {
     fn drop(&mut self) {
         // The client may have a repeated batch through another call with the same attempt id.
-        if !self.is_handed_over && !self.polled.is_repeated {
+        if !self.is_handed_over && !self.polled.is_retry {
             let deliveries = self.deliveries();
             self.source.give_back(deliveries.iter().map(|delivery| self.source.held(&delivery.receipt)).collect());
         }

@@ -7,7 +7,7 @@ use super::sessions::Sessions;
 use crate::wire::no_namespaces;
 use auth::Check;
 use axum::http::HeaderMap;
-use groups::clients::LONGEST_ID;
+use groups::clients::MAX_ID_BYTES;
 use node::grpc::Peer;
 use proto::grpc::v2::{Code, Resource, Status};
 use proto::grpc::{
@@ -75,8 +75,10 @@ impl Arrival {
     pub async fn admit(&self, code: i32, checks: &[Check<'_>]) -> Result<Arc<Session>, Status> {
         let (server, header) = (self.cluster().server(), |name| text(&self.headers, name));
         let (broker, id) = (&server.broker, header(CLIENT_ID));
-        if !(1..=LONGEST_ID).contains(&id.len()) {
-            return Err(Code::ClientIdRequired.because(format!("the header {CLIENT_ID} needs 1 to {LONGEST_ID} bytes")));
+        if !(1..=MAX_ID_BYTES).contains(&id.len()) {
+            return Err(
+                Code::ClientIdRequired.because(format!("the header {CLIENT_ID} needs 1 to {MAX_ID_BYTES} bytes"))
+            );
         }
         // Older tables may lack a user, or the order of a group. A slave without its master gets no newer ones.
         if !broker.catalog.is_current() {

@@ -132,7 +132,7 @@ impl Operation for TransactionEnd {
     const CODE: i32 = request::END_TRANSACTION;
 
     async fn execute(&self, here: Here<'_>) -> Result<(), Failure> {
-        Ok(here.server.broker.transactions.end_transaction(self).await?)
+        Ok(here.server.broker.transactions.end(self).await?)
     }
 
     fn encode(&self) -> Frame {
@@ -181,13 +181,13 @@ impl Operation for PopRequest {
 
     fn decode(answer: Frame) -> Result<Polled, Status> {
         let messages = answer.body.clone();
-        let is_repeated = answer.ext.contains_key(wire::REPEATED);
+        let is_retry = answer.ext.contains_key(wire::REPEATED);
         let (result, header) = match answer.code {
             response::POLLING_TIMEOUT | response::PULL_NOT_FOUND => (PollResult::Nothing, Default::default()),
             response::POLLING_FULL => (PollResult::Full, Default::default()),
             _ => (PollResult::HasMessages, header(answer)?),
         };
-        Ok(Polled { result, messages, is_repeated, ..headers::read_polled(header) })
+        Ok(Polled { result, messages, is_retry, ..headers::read_polled(header) })
     }
 }
 

@@ -300,7 +300,7 @@ pub async fn end_transaction(arrival: Arrival, request: v2::EndTransactionReques
             TransactionResolution::Rollback => Some(CommitOrRollback::Rollback),
             TransactionResolution::Unspecified => None,
         },
-        answers_check: id.is_check,
+        is_check_response: id.is_check,
         msg_id: request.message_id.clone(),
         transaction_id: Some(request.message_id),
     };

@@ -53,6 +53,6 @@ fn begin(broker: &Broker) {
     };
     tracing::warn!(advice, "the master is away: this slave serves its consumers");
     if let Some(mastership) = broker.replica.mastership() {
-        broker.pops.load_pops(&mastership);
+        broker.pops.load(&mastership);
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn list(broker: &Broker, _: &Frame) -> HandledNow {
     broker.replica.own_mastership().ok_or_else(|| refusal(broker.replica.not_master()))?;
     let log_end = broker.store.max_offset();
     let has_read_log = broker.store.dispatched_offset() >= log_end && broker.transactions.is_loaded();
-    let is_complete = broker.pops.serves_pops() && has_read_log;
+    let is_complete = broker.pops.is_loaded() && has_read_log;
     let mut parts = unconsumed(broker);
     parts.extend(waiting(broker));
     parts.extend(reserved(broker));

@@ -9,7 +9,7 @@ use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refus
 use catalog::Change;
 use catalog::groups::GroupFact;
 use groups::check_expression_type;
-use groups::clients::{Client, HeartbeatForm, LONGEST_ID, MOST_GROUPS, beginning};
+use groups::clients::{Client, HeartbeatForm, MAX_GROUPS, MAX_ID_BYTES, beginning};
 use groups::filter::{SqlFilter, is_tag};
 use messaging::Broker;
 use node::clock::monotonic_ms;
@@ -55,7 +55,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
         address: asker(connection, &command).into(),
         language: command.language.name(),
         version: command.version,
-        user: command.ext.get(ACCESS_KEY).filter(|it| it.len() <= LONGEST_ID).unwrap_or("").into(),
+        user: command.ext.get(ACCESS_KEY).filter(|it| it.len() <= MAX_ID_BYTES).unwrap_or("").into(),
         seen: monotonic_ms(),
     };
     server.links.track(connection);
@@ -87,7 +87,7 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
                 conflicts.push((&consumer.group_name, registered.same_id, registered.difference));
             }
         }
-        for producer in data.producer_data_set.iter().take(MOST_GROUPS) {
+        for producer in data.producer_data_set.iter().take(MAX_GROUPS) {
             clients.register_producer(&producer.group_name, connection.id, client.clone());
         }
     }
@@ -126,14 +126,14 @@ async fn create(broker: Arc<Broker>, missing: Vec<Change>, answer: Frame) -> Fra
 /// What a heartbeat says of consumer groups, once for each. All other clients wait while these are registered.
 fn consumers(heartbeat: &HeartbeatData) -> impl Iterator<Item = &ConsumerData> {
     let mut seen = BTreeSet::new();
-    heartbeat.consumer_data_set.iter().filter(move |it| seen.insert(&*it.group_name)).take(MOST_GROUPS)
+    heartbeat.consumer_data_set.iter().filter(move |it| seen.insert(&*it.group_name)).take(MAX_GROUPS)
 }
 
-/// Refuses a client id of more than [`LONGEST_ID`] bytes.
+/// Refuses a client id of more than [`MAX_ID_BYTES`] bytes.
 pub(super) fn check_client_id(id: &str) -> Result<(), Frame> {
     match id.len() {
-        0..=LONGEST_ID => Ok(()),
-        len => Err(refuse(response::SYSTEM_ERROR, format!("a clientID of {len} bytes: want at most {LONGEST_ID}"))),
+        0..=MAX_ID_BYTES => Ok(()),
+        len => Err(refuse(response::SYSTEM_ERROR, format!("a clientID of {len} bytes: want at most {MAX_ID_BYTES}"))),
     }
 }
 

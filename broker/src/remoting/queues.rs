@@ -17,7 +17,7 @@ use proto::header::{
 };
 use proto::queue_entry::QueueEntry;
 use proto::remoting::Frame;
-use queues::LONGEST_DISPATCH;
+use queues::DISPATCH_TIMEOUT;
 use std::sync::Arc;
 
 /// Most entries of a queue that an answer shows.
@@ -36,7 +36,7 @@ pub(super) fn max_offset(server: &Arc<Server>, connection: &Arc<Connection>, com
     let Some(end) = broker.replica.undispatched() else { return Ok(Reply::Now(answer(broker))) };
     let broker = broker.clone();
     later(async move {
-        broker.replica.wait_dispatched(end, LONGEST_DISPATCH).await;
+        broker.replica.wait_dispatched(end, DISPATCH_TIMEOUT).await;
         Ok(answer(&broker))
     })
 }

@@ -50,7 +50,7 @@ impl OldMaster {
         let parts = queues::Parts { config, address, store_host, store: store.clone(), replication, catalog };
         let server = Server::new(parts, Default::default(), client);
         assert!(server.broker.replica.wait_dispatched(server.broker.replica.log.end(), DEADLINE).await);
-        server.broker.pops.load_pops(&server.broker.replica.as_master().expect("the master"));
+        server.broker.pops.load(&server.broker.replica.as_master().expect("the master"));
         tokio::spawn(server.forward.clone().run(stop.clone()));
         OldMaster { server, replica, _tasks: stop.drop_guard(), _store: store, _root: root }
     }

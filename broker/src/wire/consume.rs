@@ -141,9 +141,9 @@ pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
 }
 
 /// Clients read the header of an answer without messages, too.
-pub(crate) fn polled(Polled { result, handle, info, rest, messages, is_repeated }: Polled) -> Frame {
+pub(crate) fn polled(Polled { result, handle, info, rest, messages, is_retry }: Polled) -> Frame {
     match result {
-        PollResult::HasMessages if is_repeated => found(messages).with_ext(REPEATED, true),
+        PollResult::HasMessages if is_retry => found(messages).with_ext(REPEATED, true),
         PollResult::HasMessages => found(messages),
         PollResult::Nothing => refuse(response::POLLING_TIMEOUT, NO_MESSAGE),
         PollResult::Full => refuse(response::POLLING_FULL, NO_MESSAGE),

@@ -91,7 +91,7 @@ pub fn read_end(frame: &Frame) -> Result<TransactionEnd, Frame> {
                 return Err(refuse(response::SYSTEM_ERROR, remark));
             }
         },
-        answers_check: header.from_transaction_check == Some(true),
+        is_check_response: header.from_transaction_check == Some(true),
         msg_id: header.msg_id,
         transaction_id: header.transaction_id,
     })
@@ -108,7 +108,7 @@ pub fn of_end(end: TransactionEnd) -> EndTransactionRequest {
             Some(CommitOrRollback::Rollback) => TRANSACTION_ROLLBACK,
             None => 0,
         },
-        from_transaction_check: Some(end.answers_check),
+        from_transaction_check: Some(end.is_check_response),
         msg_id: end.msg_id,
         transaction_id: end.transaction_id,
     }

@@ -43,7 +43,7 @@ pub(crate) fn recall(server: &Arc<Server>, request: ClientRequest) -> Handled {
 /// END_TRANSACTION (37).
 pub(crate) fn end(server: &Arc<Server>, request: ClientRequest) -> Handled {
     let (broker, end) = (server.broker.clone(), headers::read_end(&request.frame)?);
-    let ended = Eventual::later(async move { broker.transactions.end_transaction(&end).await });
+    let ended = Eventual::later(async move { broker.transactions.end(&end).await });
     answer_or_repeat(server, request, ended, |()| success())
 }
 

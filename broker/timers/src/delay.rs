@@ -11,7 +11,7 @@
 mod level;
 pub(crate) mod message;
 
-pub(crate) use crate::due::{deliver, with_waiting};
+pub(crate) use crate::due::{deliver, with_scheduled};
 
 use crate::{Master, Timers};
 use level::Next;
@@ -19,9 +19,7 @@ use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::queue_entry::QueueEntry;
 use proto::topic::SCHEDULE_TOPIC;
-use queues::{
-    Appends, Delivery, InternalAppend, InternalAppendError, LogOffset, QueueState, RETRY, Replica, Writer, log_position,
-};
+use queues::{Append, AppendError, Appends, Delivery, LogOffset, QueueState, RETRY, Replica, Writer, log_position};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +27,7 @@ use std::time::Duration;
 /// Time between two scans of the queues, unless a message is due earlier. No level is shorter than a second, so a scan
 /// finds every message before it is due.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Most messages of one level that a scan delivers.
+/// Maximum number of messages of one level that a scan delivers.
 const BATCH: i64 = 256;
 /// Bytes after which a scan leaves a level.
 const BATCH_BYTES: usize = 4 << 20;
@@ -95,8 +93,8 @@ impl Delivery for Levels {
             replica.catalog.edit(|progress| progress.delivered(level, offset));
             self.delivered.insert(level);
         }
-        let longest = if batch.failed { RETRY } else { SCAN_INTERVAL };
-        batch.wait.map_or(longest, |it| it.min(longest))
+        let max_pause = if batch.failed { RETRY } else { SCAN_INTERVAL };
+        batch.wait.map_or(max_pause, |it| it.min(max_pause))
     }
 }
 
@@ -144,8 +142,8 @@ fn append_due(replica: &Replica, writer: &Writer, level: i32, delay: i64, own: &
             break;
         }
         match append(replica, writer, queue_id, next, &entry) {
-            Ok(Some(put)) => {
-                batch.appends.add(put);
+            Ok(Some(append)) => {
+                batch.appends.add(append);
                 batch.messages += 1;
             }
             Ok(None) => {}
@@ -179,11 +177,11 @@ fn append(
     queue_id: i32,
     offset: i64,
     entry: &QueueEntry,
-) -> Result<Option<InternalAppend>, InternalAppendError> {
+) -> Result<Option<Append>, AppendError> {
     if entry.is_pre_blank() {
         return Ok(None);
     }
-    Ok(with_waiting(replica.queues.get(SCHEDULE_TOPIC, queue_id), offset, entry, |message| {
+    Ok(with_scheduled(replica.queues.get(SCHEDULE_TOPIC, queue_id), offset, entry, |message| {
         deliver(replica, writer, message)
     })?
     .flatten())

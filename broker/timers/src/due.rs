@@ -7,19 +7,19 @@ use crate::parked::parked;
 use catalog::Catalog;
 use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
-use queues::{InternalAppend, InternalAppendError, Queue, Replica, Writer};
+use queues::{Append, AppendError, Queue, Replica, Writer};
 
-/// Calls `then` with the waiting message of the entry at `offset`. Skips a message that no replica has any more, and
+/// Calls `then` with the scheduled message of the entry at `offset`. Skips a message that no replica has any more, and
 /// returns `None`.
-pub(crate) fn with_waiting<T>(
+pub(crate) fn with_scheduled<T>(
     queue: Queue<'_>,
     offset: i64,
     entry: &QueueEntry,
-    then: impl FnOnce(&Record<'_>) -> Result<T, InternalAppendError>,
-) -> Result<Option<T>, InternalAppendError> {
+    then: impl FnOnce(&Record<'_>) -> Result<T, AppendError>,
+) -> Result<Option<T>, AppendError> {
     // Another replica may have what this disk cannot read. If none has it, a filler soon takes its place (`repair`).
     let found = queue.local_record(offset, entry);
-    let (found, at) = (found.map_err(|error| InternalAppendError::NotNow(error.to_string()))?, entry.offset);
+    let (found, at) = (found.map_err(|error| AppendError::NotNow(error.to_string()))?, entry.offset);
     let Some(record) = found else {
         tracing::warn!(at, "a delayed message is not in the log any more");
         return Ok(None);
@@ -39,28 +39,28 @@ pub(crate) fn with_waiting<T>(
 pub(crate) fn deliver(
     replica: &Replica,
     writer: &Writer,
-    waiting: &Record<'_>,
-) -> Result<Option<InternalAppend>, InternalAppendError> {
+    scheduled: &Record<'_>,
+) -> Result<Option<Append>, AppendError> {
     let skip = |why: String| {
-        let Record { topic, queue_id, queue_offset: offset, physical_offset: at, .. } = waiting;
+        let Record { topic, queue_id, queue_offset: offset, physical_offset: at, .. } = scheduled;
         tracing::error!(topic, queue_id, offset, at, why, "a delayed message cannot be delivered; it is skipped");
         Ok(None)
     };
-    let is_orphan = is_orphan(replica, waiting)?;
-    if is_orphan && !(replica.is_master() && can_return(replica, waiting)) {
+    let is_orphan = is_orphan(replica, scheduled)?;
+    if is_orphan && !(replica.is_master() && can_return(replica, scheduled)) {
         return Ok(None);
     }
-    let message = match delivered(waiting) {
+    let message = match delivered(scheduled) {
         Ok(message) => message,
         Err(error) => return skip(error.to_string()),
     };
-    let put = match is_orphan {
-        true => writer.append(&[parked(message, waiting)]).map(Some),
+    let append = match is_orphan {
+        true => writer.append(&[parked(message, scheduled)]).map(Some),
         false => append_or_send(replica, writer, in_present_queue(&replica.catalog, message), None),
     };
-    match put {
-        Ok(put) => Ok(put),
-        Err(InternalAppendError::Illegal(why)) => skip(why),
+    match append {
+        Ok(append) => Ok(append),
+        Err(AppendError::Illegal(why)) => skip(why),
         Err(not_now) => Err(not_now),
     }
 }

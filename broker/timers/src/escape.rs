@@ -3,7 +3,7 @@
 use crate::wheel::message::without_time;
 use proto::message::{Message, sys_flag};
 use proto::properties;
-use queues::{InternalAppend, InternalAppendError, Replica, Writer};
+use queues::{Append, AppendError, Replica, Writer};
 
 /// Appends a message that is due. A slave that acts for its master sends it to another master, and returns `None`.
 /// `popped_by` names the group if the message is for the retry topic of a pop.
@@ -12,7 +12,7 @@ pub fn append_or_send(
     writer: &Writer,
     message: Message,
     popped_by: Option<&str>,
-) -> Result<Option<InternalAppend>, InternalAppendError> {
+) -> Result<Option<Append>, AppendError> {
     match replica.is_acting_master() {
         true => send_to_other_master(replica, as_sent(message), popped_by).map(|()| None),
         false => writer.append(&[message]).map(Some),
@@ -20,12 +20,8 @@ pub fn append_or_send(
 }
 
 /// Sends a message to another master, and blocks the thread until that one has it.
-pub fn send_to_other_master(
-    replica: &Replica,
-    message: Message,
-    popped_by: Option<&str>,
-) -> Result<(), InternalAppendError> {
-    replica.peers.send(replica, message, popped_by).map_err(InternalAppendError::NotNow)
+pub fn send_to_other_master(replica: &Replica, message: Message, popped_by: Option<&str>) -> Result<(), AppendError> {
+    replica.peers.send(replica, message, popped_by).map_err(AppendError::NotNow)
 }
 
 /// The message as a producer would send it now. The other master must not delay it again, nor take it for the beginning

@@ -3,20 +3,20 @@
 use node::clock::wall_ms;
 use proto::message::{Message, Record};
 use proto::properties;
-use queues::{InternalAppendError, LogOffset, Replica};
+use queues::{AppendError, LogOffset, Replica};
 
 /// Whether the topic for which a message waits was deleted after the message was sent. Fails during a deletion, which
 /// a change of the master may still undo.
-pub fn is_orphan(replica: &Replica, waiting: &Record<'_>) -> Result<bool, InternalAppendError> {
-    let topic = properties::get(waiting.properties, properties::REAL_TOPIC).unwrap_or_default();
+pub fn is_orphan(replica: &Replica, record: &Record<'_>) -> Result<bool, AppendError> {
+    let topic = properties::get(record.properties, properties::REAL_TOPIC).unwrap_or_default();
     let settings = replica.catalog.settings();
     if settings.topics.is_being_deleted(topic) || replica.check_undeleted(&settings, topic).is_err() {
-        return Err(InternalAppendError::NotNow(format!("topic {topic} is being deleted or undeleted")));
+        return Err(AppendError::NotNow(format!("topic {topic} is being deleted or undeleted")));
     }
     let undeleted = settings.topics.deleted().undeleted.get(topic);
     let is_undone = |original: &str| undeleted.zip(original.parse().ok()).is_some_and(|(it, at)| it.from <= at);
-    let is_marked = properties::get(waiting.properties, properties::TOPIC_DELETED).is_some_and(|it| !is_undone(it));
-    Ok(is_marked || LogOffset::of(waiting) < replica.log.deleted_below(topic))
+    let is_marked = properties::get(record.properties, properties::TOPIC_DELETED).is_some_and(|it| !is_undone(it));
+    Ok(is_marked || LogOffset::of(record) < replica.log.deleted_below(topic))
 }
 
 /// Whether an operator can still bring back the topic for which an orphan has waited.
@@ -33,11 +33,11 @@ pub(crate) fn original_position(orphan: &Record<'_>) -> LogOffset {
     marked.and_then(|position| position.parse().ok()).map_or(LogOffset::of(orphan), LogOffset::new)
 }
 
-/// Marks the copy of an orphan, because its new place is behind the deletion.
-pub fn marked_copy(replica: &Replica, waiting: &Record<'_>, copy: Message) -> Result<Message, InternalAppendError> {
-    if !is_orphan(replica, waiting)? {
+/// Marks the copy of an orphan, because its new offset is behind the deletion.
+pub fn marked_copy(replica: &Replica, record: &Record<'_>, copy: Message) -> Result<Message, AppendError> {
+    if !is_orphan(replica, record)? {
         return Ok(copy);
     }
-    let original = original_position(waiting).to_string();
+    let original = original_position(record).to_string();
     Ok(Message { properties: properties::set(&copy.properties, properties::TOPIC_DELETED, &original), ..copy })
 }

@@ -7,7 +7,7 @@
 //! One offset says how far the queue is done. So to deliver a message, the master appends those before it again that
 //! have to stay. That happens only after an undeletion.
 
-use crate::due::{deliver, with_waiting};
+use crate::due::{deliver, with_scheduled};
 use crate::orphans::{can_return, is_orphan, original_position};
 use crate::{Master, Timers};
 use catalog::deleted_topics::Undeletion;
@@ -15,7 +15,7 @@ use node::log_limiter::LogLimiter;
 use proto::message::{Message, Record};
 use proto::properties;
 use proto::topic::{PARKED_GROUP, PARKED_TOPIC};
-use queues::{Appends, Delivery, InternalAppendError, LogOffset, Queue, RETRY, Replica, Writer, log_position};
+use queues::{AppendError, Appends, Delivery, LogOffset, Queue, RETRY, Replica, Writer, log_position};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -115,7 +115,7 @@ impl Delivery for Parked {
 
 impl Parked {
     /// Looks for messages whose topic is back. Each undeletion begins the search anew.
-    fn scan(&mut self, replica: &Replica) -> Result<(), InternalAppendError> {
+    fn scan(&mut self, replica: &Replica) -> Result<(), AppendError> {
         let undeleted = replica.catalog.settings().topics.deleted().undeleted.clone();
         if undeleted != self.undeleted {
             (self.undeleted, self.scanned) = (undeleted, 0);
@@ -132,14 +132,14 @@ impl Parked {
     }
 
     /// Moves `done` past the messages that have expired, and past all up to `deliverable`.
-    fn pass(&mut self, replica: &Replica, writer: &Writer, appends: &mut Appends) -> Result<(), InternalAppendError> {
+    fn pass(&mut self, replica: &Replica, writer: &Writer, appends: &mut Appends) -> Result<(), AppendError> {
         for_each(replica, self.done..self.scanned, |offset, record| {
             if offset >= self.deliverable && matches!(state(replica, record)?, State::Stays) {
                 return Ok(false);
             }
             // A message that has to stay is parked again.
-            if let Some(put) = record.map(|record| deliver(replica, writer, record)).transpose()?.flatten() {
-                appends.add(put);
+            if let Some(append) = record.map(|record| deliver(replica, writer, record)).transpose()?.flatten() {
+                appends.add(append);
             }
             self.done = offset + 1;
             Ok(true)
@@ -147,7 +147,7 @@ impl Parked {
     }
 }
 
-fn state(replica: &Replica, record: Option<&Record<'_>>) -> Result<State, InternalAppendError> {
+fn state(replica: &Replica, record: Option<&Record<'_>>) -> Result<State, AppendError> {
     Ok(match record {
         Some(record) if !is_orphan(replica, record)? => State::Deliverable,
         Some(record) if can_return(replica, record) => State::Stays,
@@ -159,12 +159,12 @@ fn state(replica: &Replica, record: Option<&Record<'_>>) -> Result<State, Intern
 fn for_each(
     replica: &Replica,
     offsets: Range<i64>,
-    mut visit: impl FnMut(i64, Option<&Record<'_>>) -> Result<bool, InternalAppendError>,
-) -> Result<(), InternalAppendError> {
+    mut visit: impl FnMut(i64, Option<&Record<'_>>) -> Result<bool, AppendError>,
+) -> Result<(), AppendError> {
     let entries = queue(replica).local_entries(offsets.start, BATCH);
-    let (entries, mut bytes) = (entries.map_err(|error| InternalAppendError::NotNow(error.to_string()))?, 0);
+    let (entries, mut bytes) = (entries.map_err(|error| AppendError::NotNow(error.to_string()))?, 0);
     for (offset, entry) in offsets.zip(entries) {
-        let visited = with_waiting(queue(replica), offset, &entry, |record| visit(offset, Some(record)))?;
+        let visited = with_scheduled(queue(replica), offset, &entry, |record| visit(offset, Some(record)))?;
         bytes += entry.size.max(0) as usize;
         if !visited.map_or_else(|| visit(offset, None), Ok)? || bytes >= BATCH_BYTES {
             break;

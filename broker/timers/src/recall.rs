@@ -11,7 +11,7 @@ use config::error::{OperationError, topic_missing};
 use node::clock::wall_ms;
 use proto::timer::RecallHandle;
 use proto::topic::perm;
-use queues::{Ack, InternalAppendError};
+use queues::{Ack, AppendError};
 use std::net::SocketAddr;
 
 /// A timer that is due within this time may be due before its recall is in the queue. So the recall counts at once.
@@ -33,16 +33,16 @@ impl Timers {
         if is_soon {
             master.schedule.lock().recall(key, handle.due).map_err(not_recalled)?;
         }
-        let put = writer.append(&[message::recall_message(&handle, born_host, self.replica.store_host, now)]).map_err(
-            |error| {
+        let append = writer
+            .append(&[message::recall_message(&handle, born_host, self.replica.store_host, now)])
+            .map_err(|error| {
                 master.schedule.lock().ended.take_back(key, handle.due);
                 match error {
-                    InternalAppendError::NotNow(_) if writer.is_superseded() => self.replica.not_master(),
+                    AppendError::NotNow(_) if writer.is_superseded() => self.replica.not_master(),
                     error => OperationError::Failed(format!("recall failed, execute error: {error}")),
                 }
-            },
-        )?;
-        match writer.confirmed(put).await {
+            })?;
+        match writer.confirmed(append).await {
             Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(handle.unique_key),
             Ack::Timeout => {
                 let remark = "the message is recalled here, but the slaves do not have the recall yet; try again";

@@ -1,5 +1,5 @@
-//! Timers: messages that are delivered at the millisecond that their producers have chosen. Begin with [`Reading`], which
-//! delivers them while this replica is the master.
+//! Timers: messages that are delivered at the millisecond that their producers have chosen. Begin with [`Reading`],
+//! which delivers them while this replica is the master.
 //!
 //! ```text
 //! send, TIMER_DELIVER_MS ──▶ rmq_sys_wheel_timer ──due──▶ the real topic ──confirmed──▶ delayOffset.json, slaves
@@ -27,7 +27,7 @@ use proto::properties;
 use proto::queue_entry::QueueEntry;
 use proto::timer::{TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
-use queues::{Delivery, InternalAppendError, LogOffset, RETRY, Replica, StoreError};
+use queues::{AppendError, Delivery, LogOffset, RETRY, Replica, StoreError};
 use schedule::Progress;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time between two attempts to move on the place from which a successor reads.
+/// Time between two attempts to move on the offset from which a successor reads.
 const ADVANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timers that are delivered together, and entries that are read together.
 const BATCH: usize = 1024;
@@ -51,7 +51,7 @@ pub(crate) struct Reading {
     has_published: bool,
     /// Whether the queue was read to its end. Before that, a recall may be unread.
     has_read_all: bool,
-    /// Timers from this queue offset on are not in the published number of waiting timers yet.
+    /// Timers from this queue offset on are not in the published number of scheduled timers yet.
     uncounted: i64,
     /// When to call `advance` again; `None` before the first time.
     advance_at: Option<Instant>,
@@ -64,7 +64,7 @@ enum TimerError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
-    Append(#[from] InternalAppendError),
+    Append(#[from] AppendError),
     #[error(transparent)]
     File(#[from] FileError),
     #[error("the mastership has ended")]
@@ -131,7 +131,7 @@ impl Reading {
     }
 }
 
-/// Reads new entries of the queue, delivers the timers that are due, and moves on the place from which a successor
+/// Reads new entries of the queue, delivers the timers that are due, and moves on the offset from which a successor
 /// reads. Returns the pause before the next call.
 async fn round(timers: &Arc<Timers>, master: &Arc<Master>, reading: &mut Reading) -> Result<Duration, TimerError> {
     let is_end = read_on(timers, master, reading).await?;
@@ -154,7 +154,7 @@ async fn round(timers: &Arc<Timers>, master: &Arc<Master>, reading: &mut Reading
         let has_more = matches!(advanced, Ok(false));
         reading.advance_at = Some(Instant::now() + if has_more { Duration::ZERO } else { ADVANCE_INTERVAL });
         match advanced {
-            // Without its index a RocketMQ broker reads from the first waiting timer on. That place is known now.
+            // Without its index a RocketMQ broker reads from the first scheduled timer on. That offset is known now.
             Ok(true) if !reading.has_removed_wheel => match remove_wheel(&timers.replica).await {
                 Ok(()) => reading.has_removed_wheel = true,
                 Err(error) => log(&error),
@@ -174,8 +174,8 @@ fn pause(master: &Master, reading: &Reading) -> Duration {
     let Progress { read_to, first_open, .. } = schedule.progress();
     let due = schedule.next_due().map(|due| Duration::from_millis(due.saturating_sub(wall_ms()).max(0) as u64));
     let advance = reading.advance_at.map_or(Duration::ZERO, |it| it.saturating_duration_since(Instant::now()));
-    let longest = if first_open < read_to { advance } else { Duration::MAX };
-    due.unwrap_or(longest).min(longest)
+    let max_pause = if first_open < read_to { advance } else { Duration::MAX };
+    due.unwrap_or(max_pause).min(max_pause)
 }
 
 /// Reads a part of the queue's new entries, and a part of those that are to be read again. Returns whether none are
@@ -192,19 +192,19 @@ async fn read_on(timers: &Arc<Timers>, master: &Master, reading: &mut Reading) -
     Ok(has_new && has_old)
 }
 
-/// Gives the first entries of these places to the schedule. Returns whether none are left.
+/// Gives the first entries of these offsets to the schedule. Returns whether none are left.
 async fn read_part(
     timers: &Arc<Timers>,
     master: &Master,
     reading: &mut Reading,
-    places: Range<i64>,
+    offsets: Range<i64>,
 ) -> Result<bool, TimerError> {
-    if places.is_empty() {
+    if offsets.is_empty() {
         return Ok(true);
     }
-    let from = places.start;
+    let from = offsets.start;
     let entries =
-        timers.replica.queues.get(TIMER_TOPIC, 0).local_entries(from, (places.end - from).min(BATCH as i64))?;
+        timers.replica.queues.get(TIMER_TOPIC, 0).local_entries(from, (offsets.end - from).min(BATCH as i64))?;
     let to = from + entries.len() as i64;
     let (reader, uncounted) = (timers.replica.clone(), reading.uncounted);
     // Old messages come from the disk.
@@ -217,7 +217,7 @@ async fn read_part(
         ranks.into_iter().zip(from..).for_each(|it| schedule.on_entry(it));
     }
     publish(&timers.replica.catalog, master, &arrived, &Counts::default());
-    Ok(to == from || to >= places.end)
+    Ok(to == from || to >= offsets.end)
 }
 
 /// The ranks of these entries, and the number of timers from the queue offset `uncounted` on.

@@ -18,7 +18,7 @@ pub enum CreationKind {
 }
 
 impl CreationKind {
-    fn most(self) -> usize {
+    fn max_count(self) -> usize {
         match self {
             CreationKind::Group => MOST_GROUPS,
             CreationKind::Topic => MOST_TOPICS,
@@ -60,7 +60,7 @@ impl Creations {
         name: &str,
         has: usize,
     ) -> Result<(), TooMany> {
-        if has >= kind.most() {
+        if has >= kind.max_count() {
             return Err(match kind {
                 CreationKind::Group => TooMany::Groups(has),
                 CreationKind::Topic => TooMany::Topics(has),

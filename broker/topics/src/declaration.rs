@@ -28,8 +28,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Time between two looks at what the groups have read. An ordered group waits for that after a change of queues.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// Time between two polls at what the groups have read. An ordered group waits for that after a change of queues.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(250);
 
 static FAILED: LogLimiter = LogLimiter::new();
@@ -99,12 +99,12 @@ async fn work(topics: &Arc<Topics>, declarer: &Declarer) {
     topics.until_tables_are_adopted(&declarer.mastership).await;
     if topics.replica.catalog.is_current() {
         // The first step reads the whole declaration. The requests that have waited for the failover go first.
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     loop {
         match step(topics, declarer).await {
             Ok(()) if !declarer.unsettled.lock().is_empty() => tokio::task::yield_now().await,
-            Ok(()) => _ = tokio::time::timeout(LOOK_INTERVAL, declarer.has_work.notified()).await,
+            Ok(()) => _ = tokio::time::timeout(POLL_INTERVAL, declarer.has_work.notified()).await,
             Err(error) => {
                 FAILED.log(|suppressed| tracing::info!(%error, suppressed, "the cluster's declaration has to wait"));
                 declarer.is_behind.store(true, Ordering::Relaxed);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// A fact is noted when it has held at two looks so far apart. Consumers that send no subscriptions come to their
+/// A fact is noted when it has held at two polls so far apart. Consumers that send no subscriptions come to their
 /// topics one after the other, and a deployment has moments in which all members agree.
 const PERIOD: Duration = Duration::from_secs(30);
 
@@ -19,14 +19,14 @@ impl Topics {
         let periodically = async {
             loop {
                 tokio::time::sleep(PERIOD).await;
-                facts.look(self).await;
+                facts.poll(self).await;
             }
         };
         stop.run_until_cancelled(async { tokio::join!(biased; periodically, note_differences(self)) }).await;
     }
 }
 
-/// Without a second look, because a successor that does not know of a difference passes the messages that wait.
+/// Without a second poll, because a successor that does not know of a difference passes the messages that wait.
 async fn note_differences(topics: &Topics) {
     const PAUSE: Duration = Duration::from_secs(1);
     loop {
@@ -44,12 +44,12 @@ async fn note_differences(topics: &Topics) {
     }
 }
 
-/// What the last look has seen, and the groups' settings did not say.
+/// What the last poll has seen, and the groups' settings did not say.
 #[derive(Default)]
 pub struct GroupFacts(BTreeSet<(String, GroupFact)>);
 
 impl GroupFacts {
-    pub async fn look(&mut self, topics: &Topics) {
+    pub async fn poll(&mut self, topics: &Topics) {
         let settings = topics.replica.catalog.settings().clone();
         let groups = settings.groups.iter().filter(|_| topics.replica.is_master());
         let seen = groups.flat_map(|group| unnoted(topics, group).map(|fact| (group.group_name.clone(), fact)));
@@ -57,7 +57,7 @@ impl GroupFacts {
         let lasting = self.0.intersection(&before).map(|(group, fact)| Change::NoteGroup(group.clone(), *fact));
         let changes: Vec<Change> = lasting.collect();
         if !changes.is_empty() {
-            // After a failure the next look tries again.
+            // After a failure the next poll tries again.
             let _is_changed = topics.change(changes).await;
         }
     }

@@ -43,7 +43,7 @@ pub struct Topics {
     declarer: WhileMaster<Declarer>,
     creations: Mutex<Creations>,
     /// See [`Topics::lock_layouts`].
-    placing: RwLock<()>,
+    layouts: RwLock<()>,
     registration: watch::Sender<()>,
     topic_changes: watch::Sender<()>,
 }
@@ -51,8 +51,8 @@ pub struct Topics {
 impl Topics {
     pub fn new(replica: Arc<Replica>, groups: Arc<Groups>) -> Arc<Topics> {
         let secret = replica.config.secret().unwrap_or_default();
-        let (declarer, creations, placing, registration, topic_changes) = Default::default();
-        Arc::new(Topics { replica, groups, secret, declarer, creations, placing, registration, topic_changes })
+        let (declarer, creations, layouts, registration, topic_changes) = Default::default();
+        Arc::new(Topics { replica, groups, secret, declarer, creations, layouts, registration, topic_changes })
     }
 
     /// Call this whenever the replica's mastership has changed.
@@ -63,7 +63,7 @@ impl Topics {
     /// Keeps the layouts of FIFO topics from being closed. A send holds this from the check of its layout until it is
     /// in the log.
     pub fn lock_layouts(&self) -> RwLockReadGuard<'_, ()> {
-        self.placing.read()
+        self.layouts.read()
     }
 
     /// Has the process register with the nameservers at once.

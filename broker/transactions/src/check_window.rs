@@ -28,7 +28,7 @@ pub(super) struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, Producer
 #[derive(Debug, Default)]
 struct Producer {
     checks: VecDeque<Check>,
-    /// Of the transactions that lately found no room: the fewest questions about one, and when it found none.
+    /// Of the transactions that lately found no room: the fewest checks about one, and when it found none.
     waiting: Option<(u32, Millis)>,
 }
 
@@ -37,18 +37,18 @@ impl CheckWindow {
     pub(super) fn admit(&mut self, due: &Due, producer: ConnectionId, now: Millis) -> bool {
         let Producer { checks, waiting } =
             self.0.entry(due.producer_group.clone()).or_default().entry(producer).or_default();
-        if waiting.is_some_and(|(fewest, _)| due.questions > fewest) {
+        if waiting.is_some_and(|(fewest, _)| due.checks_sent > fewest) {
             return false;
         }
         let has_room = checks.len() < WINDOW.get();
         match has_room {
             true => checks.push_back(Check { half_offset: due.half_offset, sent: now }),
-            false => *waiting = Some((due.questions, now)),
+            false => *waiting = Some((due.checks_sent, now)),
         }
         has_room
     }
 
-    /// Ends a check. Its answer may come on another connection, such as that of a slave. Returns whether there was
+    /// Ends a check. Its response may come on another connection, such as that of a slave. Returns whether there was
     /// such a check.
     pub(super) fn end(&mut self, group: &str, half_offset: i64) -> bool {
         let mut producers = self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut).map(|it| &mut it.checks);
@@ -75,7 +75,7 @@ mod tests {
     use super::super::open::Step;
     use super::*;
 
-    fn due(half_offset: i64, questions: u32) -> Due {
+    fn due(half_offset: i64, checks_sent: u32) -> Due {
         let (topic, producer_group) = ("T".into(), "g".into());
         Due {
             half_offset,
@@ -83,7 +83,7 @@ mod tests {
             topic,
             producer_group,
             checks: 0,
-            questions,
+            checks_sent,
             step: Step::Check,
         }
     }

@@ -8,14 +8,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// How long the end of a transaction waits until a new master knows what is open.
-const LONGEST_READING: Duration = Duration::from_secs(5);
-/// Time between two looks whether a transaction has been moved.
+const LOADING_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time between two polls whether a transaction has been moved.
 const MOVING_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(crate) struct Claims {
     pub(super) open: Mutex<OpenTransactions>,
-    pub(super) unanswered: Mutex<CheckWindow>,
+    pub(super) outstanding: Mutex<CheckWindow>,
     /// Changes under the lock of `open`.
     phase: watch::Sender<Phase>,
 }
@@ -30,11 +30,11 @@ enum Phase {
 }
 
 impl Claims {
-    /// A producer has answered a check, perhaps with "unknown". A repeated answer does not count.
-    pub(crate) fn answered(&self, producer_group: &str, half_offset: i64) {
-        let was_asked = self.unanswered.lock().end(producer_group, half_offset);
-        if was_asked {
-            self.open.lock().answered(half_offset);
+    /// A producer has responded to a check, perhaps with "unknown". A repeated response does not count.
+    pub(crate) fn responded(&self, producer_group: &str, half_offset: i64) {
+        let was_outstanding = self.outstanding.lock().end(producer_group, half_offset);
+        if was_outstanding {
+            self.open.lock().responded(half_offset);
         }
     }
 
@@ -70,7 +70,7 @@ impl Claims {
     /// Waits until this mastership knows what is open, or is over, but not for ever.
     pub(crate) async fn until_read(&self) {
         let mut phase = self.phase.subscribe();
-        let _late = tokio::time::timeout(LONGEST_READING, phase.wait_for(|it| *it != Phase::Reading)).await;
+        let _late = tokio::time::timeout(LOADING_TIMEOUT, phase.wait_for(|it| *it != Phase::Reading)).await;
     }
 
     /// Claims the end of a transaction, so that nobody else appends it. Waits until this mastership knows what is open.
@@ -94,7 +94,7 @@ impl Claims {
                 tokio::time::sleep(MOVING_INTERVAL).await;
             }
         };
-        tokio::time::timeout(LONGEST_READING, read).await.unwrap_or(false)
+        tokio::time::timeout(LOADING_TIMEOUT, read).await.unwrap_or(false)
     }
 
     /// As [`Claims::claim_end`], for the copy that resumes a transaction that was given up.
@@ -117,7 +117,7 @@ impl Claims {
                 }
             }
         };
-        tokio::time::timeout(LONGEST_READING, claimed).await.ok().flatten()
+        tokio::time::timeout(LOADING_TIMEOUT, claimed).await.ok().flatten()
     }
 
     /// `None` if this mastership is over, or does not know yet what is open.

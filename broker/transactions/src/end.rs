@@ -1,4 +1,4 @@
-//! Ends transactions, and resumes those that were given up. Begin with [`end_transaction`].
+//! Ends transactions, and resumes those that were given up. Begin with [`Transactions::end`].
 //!
 //! Java's producers end a transaction with a one-way request. If it is lost, the master asks them.
 
@@ -13,12 +13,12 @@ use node::log_limiter::LogLimiter;
 use proto::message::{Message, Record, parse_offset_message_id, sys_flag};
 use proto::properties;
 use proto::topic::{PARKED_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC};
-use queues::{Ack, InternalAppend, InternalAppendError, LogOffset, LogSlice, Replica, StoreError, Writer};
+use queues::{Ack, Append, AppendError, LogOffset, LogSlice, Replica, StoreError, Writer};
 use std::time::Duration;
 use timers::{can_return, in_present_queue, is_orphan, parked};
 
-/// Longest wait until the half queue has a message.
-const LONGEST_DISPATCH: Duration = Duration::from_secs(1);
+/// Maximum wait until the half queue has a message.
+const HALF_DISPATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Messages with one id among which a committed one is looked for.
 const MAX_EQUAL_IDS: usize = 32;
@@ -37,7 +37,7 @@ pub struct TransactionEnd {
     pub position: LogOffset,
     /// `None` if the producer does not know yet. It will be asked.
     pub decision: Option<CommitOrRollback>,
-    pub answers_check: bool,
+    pub is_check_response: bool,
     pub msg_id: String,
     pub transaction_id: Option<String>,
 }
@@ -50,14 +50,14 @@ pub enum CommitOrRollback {
 }
 
 impl Transactions {
-    /// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it is:
-    /// the same end succeeds again, and the other one is refused. So after [`OperationError::NotMaster`] the next master
-    /// can repeat this.
-    pub async fn end_transaction(&self, request: &TransactionEnd) -> Result<(), OperationError> {
-        if request.answers_check
+    /// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it
+    /// is: the same end succeeds again, and the other one is refused. So after [`OperationError::NotMaster`] the next
+    /// master can repeat this.
+    pub async fn end(&self, request: &TransactionEnd) -> Result<(), OperationError> {
+        if request.is_check_response
             && let Some(master) = self.master.get()
         {
-            master.claims.answered(&request.producer_group, request.half_offset);
+            master.claims.responded(&request.producer_group, request.half_offset);
         }
         let Some(end) = request.decision else { return Ok(()) };
         self.replica.when_released().await?;
@@ -75,7 +75,7 @@ async fn decide(
     let (open, writer) = (&master.claims, &master.mastership.writer);
     with_half(&replica.live(), replica.log.record_at(request.position), request, |_| Ok(()))?;
     let half_offset = request.half_offset;
-    // The queue has a message moments after its producer's answer. Most producers need not wait for that.
+    // The queue has a message moments after its producer's response. Most producers need not wait for that.
     if !open.is_at(half_offset, request.position) {
         check_queue(replica, writer, request).await?;
     }
@@ -93,13 +93,13 @@ async fn decide(
     };
     // A damaged body would get a new, valid checksum. The producer is asked once the message is repaired.
     let intact = replica.log.intact_record_at(request.position);
-    let put =
+    let append =
         with_half(&replica.live(), intact, request, |half| append(replica, writer, half, end, &half_offsets, checks));
-    let put = put.inspect_err(|why| match why {
+    let append = append.inspect_err(|why| match why {
         OperationError::Unavailable(_) => open.release_to_ask_again(half_offset),
         _ => open.release(half_offset),
     })?;
-    require_confirmed(replica, writer.confirmed(put).await)
+    require_confirmed(replica, writer.confirmed(append).await)
 }
 
 impl Transactions {
@@ -132,11 +132,11 @@ impl Transactions {
                 return Err(failed("the transaction was committed, rolled back or resumed since".into()));
             }
         }
-        let put = writer.append(&[half]).map_err(|error| {
+        let append = writer.append(&[half]).map_err(|error| {
             half_offset.inspect(|it| open.release(*it));
             failed(error.to_string())
         })?;
-        match writer.confirmed(put).await {
+        match writer.confirmed(append).await {
             Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
             Ack::Timeout => Err(failed("the slaves do not have it yet".into())),
             Ack::Deposed => Err(self.replica.not_master()),
@@ -155,7 +155,7 @@ fn require_confirmed(replica: &Replica, ack: Ack) -> Result<(), OperationError> 
     }
 }
 
-/// Answers the end of a transaction that is not open. A commit fails if a master may have closed it undecided.
+/// Responds to the end of a transaction that is not open. A commit fails if a master may have closed it undecided.
 fn ended_before(replica: &Replica, request: &TransactionEnd, end: CommitOrRollback) -> Result<(), OperationError> {
     use CommitOrRollback::{Commit, Rollback};
     // A half message that the disk has lost is not open either. The repair may have given it up during the claim.
@@ -183,7 +183,7 @@ fn ended_before(replica: &Replica, request: &TransactionEnd, end: CommitOrRollba
 fn recorded_end(replica: &Replica, half: &Record<'_>) -> Result<Option<CommitOrRollback>, OperationError> {
     let [topic, key] = [properties::REAL_TOPIC, properties::UNIQ_KEY].map(|it| properties::get(half.properties, it));
     let Some((topic, key)) = topic.zip(key).filter(|_| replica.config.message_index_enable) else { return Ok(None) };
-    // A half message that was moved has had several places, and keeps its birth.
+    // A half message that was moved has had several offsets, and keeps its birth.
     let is_commit = |it: Record<'_>| {
         it.sys_flag & sys_flag::TRANSACTION_MASK == sys_flag::TRANSACTION_COMMIT
             && (it.prepared_transaction_offset == half.physical_offset || it.born_timestamp == half.born_timestamp)
@@ -204,7 +204,7 @@ fn recorded_end(replica: &Replica, half: &Record<'_>) -> Result<Option<CommitOrR
 
 fn given_up(request: &TransactionEnd) -> OperationError {
     let advice = "if TRANS_CHECK_MAX_TIME_TOPIC has the message and consumers lack it, call resumeCheckHalfMessage";
-    // Java's producers do not read the answer.
+    // Java's producers do not read the response.
     FORGOTTEN.log(|suppressed| {
         let (group, id) = (&request.producer_group, &request.msg_id);
         tracing::warn!(group, id, suppressed, advice, "refused to commit a transaction that may have been given up");
@@ -212,12 +212,12 @@ fn given_up(request: &TransactionEnd) -> OperationError {
     OperationError::Failed(format!("the transaction has ended or was given up; {advice}"))
 }
 
-/// Checks that the half queue has the message. The request may name a place inside another message, whose producer has
-/// written there what looks like a half message.
+/// Checks that the half queue has the message. The request may name an offset inside another message, whose producer
+/// has written there what looks like a half message.
 async fn check_queue(replica: &Replica, writer: &Writer, request: &TransactionEnd) -> Result<(), OperationError> {
     let at = request.position;
-    // The queue has a message moments after the producer's answer, and on a new master when its queues are complete.
-    if !replica.wait_dispatched(at.plus(1), LONGEST_DISPATCH).await {
+    // The queue has a message moments after the producer's response, and on a new master when its queues are complete.
+    if !replica.wait_dispatched(at.plus(1), HALF_DISPATCH_TIMEOUT).await {
         return Err(unknown(replica, writer));
     }
     let entries = replica.queues.get(TRANS_HALF_TOPIC, 0).local_entries(request.half_offset, 1)?;
@@ -267,7 +267,7 @@ fn find<'a>(
         let id = &request.msg_id;
         return Err(wrong(format!("Find prepared transaction message failed: the one at {at} is not {id}")));
     }
-    if !request.answers_check && is_late(config, &half, wall_ms()) {
+    if !request.is_check_response && is_late(config, &half, wall_ms()) {
         let remark = "Message commit fail, because the immunity time is over: only the answer to a check counts";
         return Err(OperationError::IllegalOperation(remark.into()));
     }
@@ -275,10 +275,10 @@ fn find<'a>(
 }
 
 /// Whether the request's ids belong to another message. A producer rolls back what an old master could not replicate.
-/// The new master may have prepared another message at the same place.
+/// The new master may have prepared another message at the same offset.
 fn names_another(request: &TransactionEnd, half: &Record<'_>) -> bool {
     let Some(key) = properties::get(half.properties, properties::UNIQ_KEY) else { return false };
-    // An offset id names only the place.
+    // An offset id names only the offset.
     let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|it| it.1 == request.position.get());
     let ids = [(!is_offset_id).then_some(request.msg_id.as_str()), request.transaction_id.as_deref()];
     let ids: Vec<&str> = ids.into_iter().flatten().filter(|it| !it.is_empty()).collect();
@@ -294,7 +294,7 @@ fn append(
     end: CommitOrRollback,
     half_offsets: &[i64],
     checks: i32,
-) -> Result<InternalAppend, OperationError> {
+) -> Result<Append, OperationError> {
     let op = op_entry(replica.store_host, half_offsets);
     let topic = properties::get(half.properties, properties::REAL_TOPIC).unwrap_or_default();
     let illegal = |why: String| OperationError::IllegalMessage(format!("the message cannot be committed: {why}"));
@@ -311,16 +311,16 @@ fn append(
         }
         CommitOrRollback::Rollback => vec![op],
     };
-    let put = writer.append(&messages).map_err(|error| match error {
-        InternalAppendError::Illegal(why) => illegal(why),
-        InternalAppendError::NotNow(_) if writer.is_superseded() => replica.not_master(),
-        InternalAppendError::NotNow(why) => not_now(why),
+    let append = writer.append(&messages).map_err(|error| match error {
+        AppendError::Illegal(why) => illegal(why),
+        AppendError::NotNow(_) if writer.is_superseded() => replica.not_master(),
+        AppendError::NotNow(why) => not_now(why),
     })?;
     match end {
         CommitOrRollback::Commit => replica.metrics.committed(topic, wall_ms().saturating_sub(half.born_timestamp)),
         CommitOrRollback::Rollback => replica.metrics.rolled_back(topic),
     }
-    Ok(put)
+    Ok(append)
 }
 
 /// Whether the transaction has ended is not known.

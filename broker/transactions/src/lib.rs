@@ -8,10 +8,10 @@
 //! together with the committed message. So a failover between the two, which would commit the message again, is all but
 //! impossible.
 //!
-//! A producer's answer and the task here may end the same transaction at once. So each of them first claims it
+//! A producer's response and the task here may end the same transaction at once. So each of them first claims it
 //! (`claims`), and appends only if the claim is granted.
 //!
-//! Only its producer ends a transaction, or the deletion of its topic. One about which producers have answered too
+//! Only its producer ends a transaction, or the deletion of its topic. One about which producers have responded too
 //! often that they do not know is given up: it stays open without checks, and `TRANS_CHECK_MAX_TIME_TOPIC` lists it.
 //!
 //! A slave that acts for its master cannot end a transaction. It passes the prepared message on to another master,
@@ -29,7 +29,7 @@ mod scan;
 
 pub use end::{CommitOrRollback, TransactionEnd};
 pub use message::{LISTED, half, is_prepared, named_by, producer_group};
-pub use producers::{Producers, Question};
+pub use producers::{CheckRequest, Producers};
 pub use scan::first_half_position;
 
 use claims::Claims;
@@ -50,7 +50,7 @@ pub struct Transactions {
     replica: Arc<Replica>,
     groups: Arc<Groups>,
     topics: Arc<Topics>,
-    links: Arc<dyn Producers>,
+    producers: Arc<dyn Producers>,
     master: WhileMaster<Master>,
 }
 
@@ -64,9 +64,9 @@ impl Transactions {
         replica: Arc<Replica>,
         groups: Arc<Groups>,
         topics: Arc<Topics>,
-        links: Arc<dyn Producers>,
+        producers: Arc<dyn Producers>,
     ) -> Arc<Transactions> {
-        Arc::new(Transactions { replica, groups, topics, links, master: WhileMaster::default() })
+        Arc::new(Transactions { replica, groups, topics, producers, master: WhileMaster::default() })
     }
 
     /// Call this whenever the replica's mastership has changed.

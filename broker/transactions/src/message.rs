@@ -1,12 +1,12 @@
 //! Converts a transactional message from one form into the next, and reads what these forms say. Pure.
 //!
 //! ```text
-//! half message ──▶ question to the producer ──▶ committed message and op entry
+//! half message ──▶ check to the producer ──▶ committed message and op entry
 //!                                          └──▶ the topic of those that were given up
 //! ```
 
 use crate::open::HalfMessage;
-use crate::producers::Question;
+use crate::producers::CheckRequest;
 use proto::message::{EncodeError, Message, Record, offset_message_id, sys_flag};
 use proto::properties::{self, MAX_BYTES, Pairs};
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC};
@@ -16,8 +16,8 @@ use timers::Undeliverable;
 
 /// The tag of op entries.
 const ENDED_TAG: &str = "d";
-/// Longest name of a producer group, in bytes, as RocketMQ's clients allow it.
-const MOST_GROUP_BYTES: usize = 255;
+/// Maximum name of a producer group, in bytes, as RocketMQ's clients allow it.
+const MAX_GROUP_BYTES: usize = 255;
 /// Properties that would delay a message. A half message is never delayed, and a committed one is due at once.
 const DELAYS: [&str; 4] =
     [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS, properties::TIMER_DELIVER_MS];
@@ -36,7 +36,7 @@ pub fn is_prepared(properties: &Pairs<'_>) -> bool {
 
 /// The group whose producers know the state of the transaction. `None` if the message names none that could exist.
 pub fn producer_group(properties: &str) -> Option<&str> {
-    properties::get(properties, properties::PRODUCER_GROUP).filter(|it| it.len() <= MOST_GROUP_BYTES)
+    properties::get(properties, properties::PRODUCER_GROUP).filter(|it| it.len() <= MAX_GROUP_BYTES)
 }
 
 /// The form in which a prepared message waits. Its properties keep its real topic and queue.
@@ -49,7 +49,7 @@ pub fn half(message: Message) -> Message {
             properties::push(&mut properties, name, value);
         }
     }
-    // Records that are marked as prepared have no place in their queue.
+    // Records that are marked as prepared have no offset in their queue.
     let sys_flag = message.sys_flag & !sys_flag::TRANSACTION_MASK;
     Message { topic: TRANS_HALF_TOPIC.into(), queue_id: 0, sys_flag, properties, ..message }
 }
@@ -82,9 +82,9 @@ pub(crate) fn immunity_ms(properties: &str) -> Option<i64> {
 /// The message as consumers get it. It is not marked as prepared, because they may send it on.
 pub(crate) fn committed(half: &Record<'_>, checks: i32) -> Result<Message, Undeliverable> {
     let message = timers::delivered(half)?;
-    let waiting = [properties::TRANSACTION_PREPARED, properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
+    let pending = [properties::TRANSACTION_PREPARED, properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
     let moved = [properties::TRANSACTION_PREPARED_QUEUE_OFFSET, LISTED];
-    let properties = without(&message.properties, waiting.iter().chain(&moved).chain(&DELAYS));
+    let properties = without(&message.properties, pending.iter().chain(&moved).chain(&DELAYS));
     Ok(Message {
         properties: with_checks(properties, checks),
         sys_flag: half.sys_flag & !sys_flag::TRANSACTION_MASK | sys_flag::TRANSACTION_COMMIT,
@@ -100,7 +100,7 @@ pub(crate) fn op_entry(half_offsets: &[i64], host: SocketAddr, now: i64) -> Mess
     Message { body, ..own_message(TRANS_OP_HALF_TOPIC, properties::build([(properties::TAGS, ENDED_TAG)]), host, now) }
 }
 
-/// The first place of the half message for an entry in the list of transactions that were given up. `None` if its
+/// The first offset of the half message for an entry in the list of transactions that were given up. `None` if its
 /// transaction was closed when it was listed, as RocketMQ does it.
 pub(crate) fn still_open_at(listed: &Record<'_>) -> Option<i64> {
     properties::get(listed.properties, LISTED)?;
@@ -116,9 +116,9 @@ pub fn named_by(op_body: &[u8]) -> Vec<i64> {
 /// The message as its producer has sent it, for another master.
 pub(super) fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
     let message = timers::delivered(half)?;
-    let waiting = [properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
+    let pending = [properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
     Ok(Message {
-        properties: without(&message.properties, waiting.iter().chain(&OWN)),
+        properties: without(&message.properties, pending.iter().chain(&OWN)),
         sys_flag: half.sys_flag & !sys_flag::TRANSACTION_MASK | sys_flag::TRANSACTION_PREPARED,
         ..message
     })
@@ -132,7 +132,7 @@ pub(super) fn given_up(moved: Message, now: i64) -> [Message; 2] {
     [half, listed]
 }
 
-/// The copy that replaces a half message. `original` is the place of the first one.
+/// The copy that replaces a half message. `original` is the offset of the first one.
 pub(super) fn moved(half: &Record<'_>, original: i64, checks: i32) -> Message {
     let name = properties::TRANSACTION_PREPARED_QUEUE_OFFSET;
     let properties = properties::set(half.properties, name, &original.to_string());
@@ -149,19 +149,19 @@ pub(crate) fn resumed(listed: &Record<'_>) -> Message {
 }
 
 /// What a producer is asked about a transaction.
-pub(super) fn question(half: &Record<'_>, checks: i32) -> Result<Question, Unaskable> {
+pub(super) fn check_request(half: &Record<'_>, checks: i32) -> Result<CheckRequest, Uncheckable> {
     let message = timers::delivered(half)?;
     let message = Message { properties: with_checks(message.properties, checks), ..message };
     let mut body = Vec::with_capacity(half.size + 64);
     message.encode_into(&mut body, half.queue_offset, half.physical_offset, half.store_timestamp)?;
     let unique_key = properties::get(half.properties, properties::UNIQ_KEY).map(str::to_owned);
     let offset_id = offset_message_id(&half.store_host, half.physical_offset);
-    Ok(Question { half_offset: half.queue_offset, position: LogOffset::of(half), unique_key, offset_id, body })
+    Ok(CheckRequest { half_offset: half.queue_offset, position: LogOffset::of(half), unique_key, offset_id, body })
 }
 
 /// Why no producer can be asked about a half message.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unaskable {
+pub(super) enum Uncheckable {
     #[error(transparent)]
     Undeliverable(#[from] Undeliverable),
     #[error(transparent)]
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_message_waits_and_is_committed_where_it_was_for() {
-        let waiting = half(message(PREPARED));
+        let pending = half(message(PREPARED));
         expect_test::expect![[r#"
             RMQ_SYS_TRANS_HALF_TOPIC 0, flag 7, sysFlag 1, prepared at 0
             TRAN_MSG=true
@@ -230,8 +230,8 @@ mod tests {
             REAL_TOPIC=T
             REAL_QID=3
         "#]]
-        .assert_eq(&readable(&waiting));
-        let bytes = record(&waiting);
+        .assert_eq(&readable(&pending));
+        let bytes = record(&pending);
         let stored = Record::decode(&bytes).expect("a record");
         expect_test::expect![[r#"
             T 3, flag 7, sysFlag 9, prepared at 4096
@@ -247,22 +247,22 @@ mod tests {
     #[test]
     fn a_producer_is_asked_with_the_message_as_it_was_sent() {
         let bytes = record(&half(message(PREPARED)));
-        let question = question(&Record::decode(&bytes).expect("a record"), 1).expect("askable");
+        let check_request = check_request(&Record::decode(&bytes).expect("a record"), 1).expect("askable");
         assert_eq!(
-            (question.half_offset, question.position.get(), question.unique_key.as_deref()),
+            (check_request.half_offset, check_request.position.get(), check_request.unique_key.as_deref()),
             (5, 4096, Some("K"))
         );
-        assert_eq!(question.offset_id, "0A00000200002A9F0000000000001000");
-        let asked = Record::decode(&question.body).expect("a record");
-        assert_eq!((asked.topic, asked.queue_id, asked.queue_offset, asked.physical_offset), ("T", 3, 5, 4096));
-        assert_eq!(properties::get(asked.properties, properties::TRANSACTION_CHECK_TIMES), Some("1"));
+        assert_eq!(check_request.offset_id, "0A00000200002A9F0000000000001000");
+        let checked = Record::decode(&check_request.body).expect("a record");
+        assert_eq!((checked.topic, checked.queue_id, checked.queue_offset, checked.physical_offset), ("T", 3, 5, 4096));
+        assert_eq!(properties::get(checked.properties, properties::TRANSACTION_CHECK_TIMES), Some("1"));
     }
 
     #[test]
     fn a_given_up_message_can_begin_again() {
         let bytes = record(&half(message(PREPARED)));
-        let [waiting, kept] = given_up(moved(&Record::decode(&bytes).expect("a record"), 5, 15), 3000);
-        assert_eq!(read_half(&Record::decode(&record(&waiting)).expect("a record")).listed, Some(3000));
+        let [pending, kept] = given_up(moved(&Record::decode(&bytes).expect("a record"), 5, 15), 3000);
+        assert_eq!(read_half(&Record::decode(&record(&pending)).expect("a record")).listed, Some(3000));
         expect_test::expect![[r#"
             TRANS_CHECK_MAX_TIME_TOPIC 0, flag 7, sysFlag 1, prepared at 0
             TRAN_MSG=true

@@ -1,7 +1,7 @@
 //! Decides which transactions are open, which are due for a check, and where a successor has to read on. Pure.
 //!
 //! ```text
-//! half queue   0  1  2  3  4      a prepared message waits in each place
+//! half queue   0  1  2  3  4      a prepared message waits at each offset
 //! op queue     "0,"  "2,"  "3,"   each entry names half messages whose transactions have ended
 //! ```
 //! Here 1 and 4 are open. A successor reads the half queue from 1 and the op queue from "2,".
@@ -10,7 +10,7 @@
 //! that a failover could take back.
 //!
 //! A transaction that stays open for long would make a successor read everything behind it. So its half message is
-//! moved: a copy at the end of the queue replaces it, and names the place of the first one. An old half message is
+//! moved: a copy at the end of the queue replaces it, and names the offset of the first one. An old half message is
 //! moved too, because it keeps its file of the log.
 //!
 //! A transaction that is given up stays open, and nobody is asked about it. A mark on its half message says so.
@@ -22,22 +22,22 @@ use std::sync::Arc;
 use timers::SetBackDetector;
 
 /// Open transactions of all topics. They take some 100 MB.
-const MOST: Limit<usize> = Limit { usual: 500_000, small: 3 };
-/// Beyond [`MOST`] no message is prepared for a topic that has so many open transactions. So a producer that ends none
-/// does not stop the others.
+const MAX_OPEN: Limit<usize> = Limit { usual: 500_000, small: 3 };
+/// Beyond [`MAX_OPEN`] no message is prepared for a topic that has so many open transactions. So a producer that ends
+/// none does not stop the others.
 const ORDINARY: Limit<usize> = Limit { usual: 1_000, small: 2 };
 /// Beyond this no message is prepared.
-const MOST_IN_ALL: Limit<usize> = Limit { usual: 2 * MOST.usual, small: 2 * MOST.small };
+const MAX_OPEN_TOTAL: Limit<usize> = Limit { usual: 2 * MAX_OPEN.usual, small: 2 * MAX_OPEN.small };
 /// Pause before a producer group without a connected member is looked for again, in ms. After a failover the producers
 /// take some seconds to find the new master.
 const ABSENT_RETRY_MS: i64 = 1_000;
 
 /// Half messages behind an open one from which on it is moved. A successor reads so many in some 100 ms. Where more
 /// transactions are open, it is four times their number, so that no message is copied all the time.
-const LONGEST_SPAN: Limit<i64> = Limit { usual: 100_000, small: 4 };
+const MAX_SPAN: Limit<i64> = Limit { usual: 100_000, small: 4 };
 
 /// Half messages whose positions are kept until they are read. Only a queue that cannot be read has more.
-const MOST_UNREAD: usize = 100_000;
+const MAX_UNREAD: usize = 100_000;
 
 /// When producers are asked about their transactions. All times are in ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,10 +46,10 @@ pub(super) struct CheckPolicy {
     pub timeout_ms: i64,
     /// Time between two checks (`transactionCheckInterval`).
     pub interval_ms: i64,
-    /// Answers without a decision after which the broker gives up (`transactionCheckMax`).
-    pub most_checks: i32,
+    /// Responds to without a decision after which the broker gives up (`transactionCheckMax`).
+    pub max_checks: i32,
     /// Age at which a half message is moved.
-    pub longest_stay_ms: i64,
+    pub max_stay_ms: i64,
 }
 
 /// What the checks need to know of a half message.
@@ -69,7 +69,7 @@ pub(super) struct HalfMessage {
     pub checks: i32,
     /// If the transaction is given up: when it was last listed for operators, wall clock in ms.
     pub listed: Option<i64>,
-    /// The place of the first half message, if this is a copy. RocketMQ's brokers make such copies, too.
+    /// The offset of the first half message, if this is a copy. RocketMQ's brokers make such copies, too.
     pub original: Option<i64>,
 }
 
@@ -80,11 +80,11 @@ struct OpenTransaction {
     producer_group: Arc<str>,
     checks: i32,
     /// How often this master has asked since the half message was stored.
-    questions: u32,
+    checks_sent: u32,
     phase: Phase,
     /// When its oldest record that has to stay was stored: wall clock in ms.
     stored: i64,
-    /// Earlier places of the half message.
+    /// Earlier offsets of the half message.
     former: Vec<i64>,
     claim: Option<ClaimedFor>,
     is_movable: bool,
@@ -135,7 +135,7 @@ pub(crate) enum Claim {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Check,
-    /// Producers have answered too often that they do not know.
+    /// Producers have responded too often that they do not know.
     GiveUp,
 }
 
@@ -150,7 +150,7 @@ pub(super) struct Due {
     /// Answered checks so far.
     pub checks: i32,
     /// Checks by this master, answered or not.
-    pub questions: u32,
+    pub checks_sent: u32,
     pub step: Step,
 }
 
@@ -176,9 +176,9 @@ pub(super) enum HalfRead {
 pub(super) struct OpenTransactions {
     next_half: i64,
     next_op: i64,
-    /// By the place in the half queue.
+    /// By the offset in the half queue.
     open: BTreeMap<i64, OpenTransaction>,
-    /// `next_try` and place of each transaction that is checked, and that nobody has claimed.
+    /// `next_try` and offset of each transaction that is checked, and that nobody has claimed.
     schedule: BTreeSet<(i64, i64)>,
     /// Half messages that op entries name and that were not read yet.
     ended: BTreeSet<i64>,
@@ -186,7 +186,7 @@ pub(super) struct OpenTransactions {
     ending: BTreeSet<i64>,
     /// Half messages that this master has appended and that were not read yet, each with its position in the log.
     unread: BTreeMap<i64, LogOffset>,
-    /// From each former place of a half message to the present one.
+    /// From each former offset of a half message to the present one.
     moved: BTreeMap<i64, i64>,
     /// Op entries that a successor needs, each with the highest half offset that it names.
     needed_ops: VecDeque<(i64, i64)>,
@@ -212,7 +212,7 @@ impl OpenTransactions {
 
     pub(super) fn is_full(&self, topic: &str) -> bool {
         let of_topic = || self.topics.get(topic).is_some_and(|it| *it >= ORDINARY.get());
-        self.open.len() >= MOST_IN_ALL.get() || (self.open.len() >= MOST.get() && of_topic())
+        self.open.len() >= MAX_OPEN_TOTAL.get() || (self.open.len() >= MAX_OPEN.get() && of_topic())
     }
 
     /// The number of open transactions of each topic that has had any.
@@ -242,7 +242,7 @@ impl OpenTransactions {
         is_open
     }
 
-    /// Passes a place of the half queue whose message cannot be read.
+    /// Passes an offset of the half queue whose message cannot be read.
     pub(crate) fn skip_half(&mut self) {
         self.ending.remove(&self.next_half);
         self.next_half += 1;
@@ -262,7 +262,7 @@ impl OpenTransactions {
             topic: self.counted(half.topic),
             producer_group: self.shared(half.producer_group),
             checks: half.checks,
-            questions: 0,
+            checks_sent: 0,
             phase,
             stored: half.listed.unwrap_or(half.stored).min(now),
             former: half.original.into_iter().collect(),
@@ -308,7 +308,7 @@ impl OpenTransactions {
 
     /// This master has appended a half message.
     pub(super) fn appended(&mut self, half_offset: i64, position: LogOffset) {
-        if self.unread.len() < MOST_UNREAD {
+        if self.unread.len() < MAX_UNREAD {
             self.unread.insert(half_offset, position);
         }
     }
@@ -321,7 +321,7 @@ impl OpenTransactions {
     }
 
     /// Claims a transaction for the caller, who then appends its end or a copy of its half message. `half_offset` may
-    /// be a former place.
+    /// be a former offset.
     pub(super) fn claim(&mut self, half_offset: i64, what: ClaimedFor) -> Claim {
         let half_offset = self.present(half_offset);
         if half_offset >= self.next_half {
@@ -393,24 +393,24 @@ impl OpenTransactions {
         Some(transaction)
     }
 
-    /// The present place of a half message that may have been moved.
+    /// The present offset of a half message that may have been moved.
     fn present(&self, half_offset: i64) -> i64 {
         self.moved.get(&half_offset).copied().unwrap_or(half_offset)
     }
 
-    /// At most `most` half messages that have to be moved, each with its position in the log. They are the first of
+    /// At most `max` half messages that have to be moved, each with its position in the log. They are the first of
     /// their queue, because a later one frees nothing.
-    pub(super) fn to_move(&self, policy: &CheckPolicy, now: i64, most: usize) -> Vec<(i64, LogOffset, Move)> {
-        let longest = LONGEST_SPAN.get().max(4 * self.open.len() as i64);
+    pub(super) fn to_move(&self, policy: &CheckPolicy, now: i64, max: usize) -> Vec<(i64, LogOffset, Move)> {
+        let max_span = MAX_SPAN.get().max(4 * self.open.len() as i64);
         let movable = self.open.iter().filter(|(_, it)| it.is_movable);
         let to_move = movable.map_while(|(half_offset, it)| {
             // A time in the future means that the clock was set back.
-            let is_old = now.abs_diff(it.stored) >= policy.longest_stay_ms.unsigned_abs();
-            let is_far_behind = self.next_half - half_offset > longest;
+            let is_old = now.abs_diff(it.stored) >= policy.max_stay_ms.unsigned_abs();
+            let is_far_behind = self.next_half - half_offset > max_span;
             let why = if is_old { Move::Old } else { is_far_behind.then_some(Move::FarBehind)? };
             Some(it.claim.is_none().then_some((*half_offset, it.position, why)))
         });
-        to_move.flatten().take(most).collect()
+        to_move.flatten().take(max).collect()
     }
 
     /// The store takes no copy of this half message.
@@ -433,10 +433,10 @@ impl OpenTransactions {
         }
     }
 
-    /// At most `most` transactions for which something is to be done, the longest due first.
-    pub(super) fn due(&mut self, policy: &CheckPolicy, now: i64, most: usize) -> Vec<Due> {
+    /// At most `max` transactions for which something is to be done, the longest due first.
+    pub(super) fn due(&mut self, policy: &CheckPolicy, now: i64, max: usize) -> Vec<Due> {
         self.follow_clock(now);
-        let due = self.schedule.iter().take_while(|(next_try, _)| *next_try <= now).take(most);
+        let due = self.schedule.iter().take_while(|(next_try, _)| *next_try <= now).take(max);
         due.filter_map(|(_, half_offset)| {
             let it = self.open.get(half_offset)?;
             Some(Due {
@@ -445,26 +445,26 @@ impl OpenTransactions {
                 topic: it.topic.clone(),
                 producer_group: it.producer_group.clone(),
                 checks: it.checks,
-                questions: it.questions,
-                step: if it.checks >= policy.most_checks { Step::GiveUp } else { Step::Check },
+                checks_sent: it.checks_sent,
+                step: if it.checks >= policy.max_checks { Step::GiveUp } else { Step::Check },
             })
         })
         .collect()
     }
 
-    /// A producer was asked. That counts only when it answers.
-    pub(super) fn asked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
-        self.open.entry(half_offset).and_modify(|it| it.questions = it.questions.saturating_add(1));
+    /// A producer was asked. That counts only when it responds.
+    pub(super) fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.open.entry(half_offset).and_modify(|it| it.checks_sent = it.checks_sent.saturating_add(1));
         self.try_again(half_offset, now, policy.interval_ms);
     }
 
-    /// No producer of the group is connected, or none has room for the question.
+    /// No producer of the group is connected, or none has room for the check.
     pub(super) fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
         self.try_again(half_offset, now, ABSENT_RETRY_MS.min(policy.interval_ms));
     }
 
-    /// A producer has answered a check, perhaps with "unknown".
-    pub(super) fn answered(&mut self, half_offset: i64) {
+    /// A producer has responded to a check, perhaps with "unknown".
+    pub(super) fn responded(&mut self, half_offset: i64) {
         self.open.entry(self.present(half_offset)).and_modify(|it| it.checks = it.checks.saturating_add(1));
     }
 

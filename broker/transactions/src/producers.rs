@@ -8,12 +8,12 @@ use queues::LogOffset;
 pub trait Producers: Send + Sync {
     /// Whether the connection is open, and its user may write to the topic.
     fn may_write(&self, settings: &Settings, connection: ConnectionId, user: &str, topic: &str) -> bool;
-    /// Asks a producer about a transaction. False if it has no room for the question, or has left.
-    fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool;
+    /// Asks a producer about a transaction. False if it has no room for the check, or has left.
+    fn check(&self, producer: ConnectionId, check_request: CheckRequest, broker_set: &str) -> bool;
 }
 
 /// A check of a transaction. Its body is the message with its real topic and queue.
-pub struct Question {
+pub struct CheckRequest {
     pub half_offset: i64,
     pub position: LogOffset,
     pub unique_key: Option<String>,

@@ -3,7 +3,7 @@
 pub(crate) mod moving;
 
 use crate::claims::Claims;
-use crate::message::{named_by, prepared, question, read_half, still_open_at};
+use crate::message::{check_request, named_by, prepared, read_half, still_open_at};
 use crate::open::{CheckPolicy, Claim, ClaimedFor, Due, HalfRead, Step};
 use crate::{Limit, Master, Transactions};
 use config::Config;
@@ -14,7 +14,7 @@ use node::log_limiter::LogLimiter;
 use proto::message::{Message, Record};
 use proto::queue_entry::QueueEntry;
 use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
-use queues::{Delivery, InternalAppendError, LogOffset, LogSlice, Queue, RETRY, Replica, StoreError, Writer};
+use queues::{AppendError, Delivery, LogOffset, LogSlice, Queue, RETRY, Replica, StoreError, Writer};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ const BATCH: i64 = 256;
 /// `maxMessageSize` does not fill it, so a producer that does not read costs one copy for all its checks.
 const BATCH_BYTES: usize = 6 << 20;
 /// A half message is not moved for its age before this, in ms, however short `fileReservedTime` is.
-const SHORTEST_STAY_MS: Limit<i64> = Limit { usual: 30 * 60_000, small: 1_000 };
+const MIN_STAY_MS: Limit<i64> = Limit { usual: 30 * 60_000, small: 1_000 };
 
 static ERRORS: LogLimiter = LogLimiter::new();
 
@@ -42,7 +42,7 @@ pub(crate) fn op_entry(store_host: SocketAddr, half_offsets: &[i64]) -> Message 
 }
 
 /// Whether a commit or rollback comes too late, because the message's immunity time is over
-/// (`CHECK_IMMUNITY_TIME_IN_SECONDS`). From then on only the answer to a check ends the transaction.
+/// (`CHECK_IMMUNITY_TIME_IN_SECONDS`). From then on only the response to a check ends the transaction.
 ///
 /// Here the time is at least `transactionTimeOut` (`EndTransactionProcessor#rejectCommitOrRollback`). For the first
 /// check it is not (`TransactionalMessageServiceImpl#getImmunityTime`).
@@ -113,8 +113,8 @@ fn policy(config: &Config) -> CheckPolicy {
     CheckPolicy {
         timeout_ms: ms(config.transaction_time_out),
         interval_ms: ms(config.transaction_check_interval),
-        most_checks: i32::try_from(config.transaction_check_max).unwrap_or(i32::MAX),
-        longest_stay_ms: (ms(config.file_reserved_time.saturating_mul(3_600_000)) / 2).max(SHORTEST_STAY_MS.get()),
+        max_checks: i32::try_from(config.transaction_check_max).unwrap_or(i32::MAX),
+        max_stay_ms: (ms(config.file_reserved_time.saturating_mul(3_600_000)) / 2).max(MIN_STAY_MS.get()),
     }
 }
 
@@ -151,8 +151,8 @@ async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
             break;
         }
     }
-    let asked_before = monotonic_ms().saturating_sub(policy.interval_ms.unsigned_abs());
-    claims.unanswered.lock().expire(asked_before);
+    let sent_before = monotonic_ms().saturating_sub(policy.interval_ms.unsigned_abs());
+    claims.outstanding.lock().expire(sent_before);
     let due = claims.open.lock().due(policy, wall_ms(), BATCH as usize);
     for transaction in &due {
         match transaction.step {
@@ -171,7 +171,7 @@ async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
 #[derive(Default)]
 struct Batch {
     bytes: usize,
-    /// Producers that have had no room for a question. A further copy for them would be in vain.
+    /// Producers that have had no room for a check. A further copy for them would be in vain.
     not_reading: BTreeSet<ConnectionId>,
 }
 
@@ -190,7 +190,7 @@ enum ScanError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
-    Append(#[from] InternalAppendError),
+    Append(#[from] AppendError),
     #[error("the topic {TRANS_CHECK_MAX_TIME_TOPIC} cannot be created: {0}")]
     Topic(#[from] config::error::ChangeError),
 }
@@ -244,7 +244,7 @@ fn entries(queue: Queue<'_>, from: i64) -> Result<(Vec<QueueEntry>, bool), Store
     Ok((entries, has_more))
 }
 
-/// The half message at this place of its queue and of the log. `None` if it has left the log, or its topic was deleted
+/// The half message at this offset of its queue and of the log. `None` if it has left the log, or its topic was deleted
 /// for good after it began. The transaction ends then.
 fn read_open(
     scan: &Scan<'_>,
@@ -286,7 +286,7 @@ fn end_copy(scan: &Scan<'_>, half_offset: i64) {
 /// The connection of any one producer of a group that may write to the topic. It will see a message of that topic, and
 /// every user may say that he is a producer of the group.
 fn producer(transactions: &Transactions, group: &str, topic: &str) -> Option<ConnectionId> {
-    /// Producers to look at, so that a large group of strangers takes no time.
+    /// Producers to look at, so that a large group of unauthenticated peers takes no time.
     const TRIES: usize = 16;
     let some = transactions.groups.clients().some_producers(group, TRIES, fastrand::usize(..usize::MAX));
     // One user's thousands of connections must not hide the real producers.
@@ -294,11 +294,11 @@ fn producer(transactions: &Transactions, group: &str, topic: &str) -> Option<Con
     let settings = transactions.replica.catalog.settings();
     some.into_iter()
         .chain(others)
-        .find(|(id, user)| transactions.links.may_write(&settings, *id, user, topic))
+        .find(|(id, user)| transactions.producers.may_write(&settings, *id, user, topic))
         .map(|it| it.0)
 }
 
-/// Asks one of the group's producers. It answers with END_TRANSACTION.
+/// Asks one of the group's producers. It responds with END_TRANSACTION.
 fn check(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), StoreError> {
     let Scan { transactions, claims, policy, .. } = *scan;
     let producer = producer(transactions, &due.producer_group, &due.topic);
@@ -306,28 +306,30 @@ fn check(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), StoreError
         claims.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     };
-    if !claims.unanswered.lock().admit(due, producer, monotonic_ms()) {
+    if !claims.outstanding.lock().admit(due, producer, monotonic_ms()) {
         claims.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     }
     let Some(record) = read_open(scan, (due.half_offset, due.position), batch)? else { return Ok(()) };
     let checks = due.checks.saturating_add(1);
-    let asked = Record::decode(&record)
+    let checked = Record::decode(&record)
         .map_err(|error| error.to_string())
-        .and_then(|half| question(&half, checks).map_err(|error| error.to_string()))
-        .map(|question| transactions.links.ask(producer, question, &transactions.replica.config.broker_name));
-    if asked != Ok(true) {
-        claims.unanswered.lock().end(&due.producer_group, due.half_offset);
+        .and_then(|half| check_request(&half, checks).map_err(|error| error.to_string()))
+        .map(|check_request| {
+            transactions.producers.check(producer, check_request, &transactions.replica.config.broker_name)
+        });
+    if checked != Ok(true) {
+        claims.outstanding.lock().end(&due.producer_group, due.half_offset);
     }
     let mut open = claims.open.lock();
-    match asked {
-        Ok(true) => open.asked(due.half_offset, policy, wall_ms()),
+    match checked {
+        Ok(true) => open.checked(due.half_offset, policy, wall_ms()),
         Ok(false) => {
             batch.not_reading.insert(producer);
             open.postpone(due.half_offset, policy, wall_ms());
         }
         Err(why) => {
-            open.asked(due.half_offset, policy, wall_ms());
+            open.checked(due.half_offset, policy, wall_ms());
             ERRORS.log(|_| tracing::warn!(half_offset = due.half_offset, why, "no producer can be asked about this"));
         }
     }
@@ -340,13 +342,12 @@ fn pass_on(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanErro
     let Some(record) = read_open(scan, (due.half_offset, due.position), batch)? else { return Ok(()) };
     let message = Record::decode(&record).map_err(|error| error.to_string());
     let message = message.and_then(|half| prepared(&half).map_err(|error| error.to_string()));
-    let passed = message
-        .map_err(InternalAppendError::Illegal)
-        .and_then(|it| send_to_other_master(&transactions.replica, it, None));
+    let passed =
+        message.map_err(AppendError::Illegal).and_then(|it| send_to_other_master(&transactions.replica, it, None));
     let mut open = claims.open.lock();
     match passed {
         Ok(()) => _ = open.close(due.half_offset),
-        Err(InternalAppendError::Illegal(why)) => {
+        Err(AppendError::Illegal(why)) => {
             open.close(due.half_offset);
             let half_offset = due.half_offset;
             ERRORS.log(|_| tracing::error!(half_offset, why, "no other master takes this message; it is skipped"));

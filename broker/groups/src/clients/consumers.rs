@@ -36,7 +36,7 @@ pub(super) struct Member {
     /// Whether a newer member has the same client id, and both are alive.
     pub has_double: bool,
     /// The newer connection of the same process, which reaches this broker by two addresses.
-    twin: Option<ConnectionId>,
+    second_connection: Option<ConnectionId>,
     /// Fingerprint of the last V2 heartbeat; 0 before the first.
     fingerprint: i32,
     /// See [`wants_last_offset`].
@@ -161,7 +161,7 @@ impl Consumers {
     }
 
     /// A subscription that this member has already, or the oldest or newest one. A look at all members would take
-    /// seconds if a stranger names thousands of topics.
+    /// seconds if an unauthenticated peer names thousands of topics.
     fn known(&self, connection: ConnectionId, data: &SubscriptionData) -> Option<Arc<Subscription>> {
         let of = |it: &Member| it.subscriptions.get(&data.topic).filter(|it| it.to.is(data)).map(|it| it.to.clone());
         let mut members = self.members.values();
@@ -246,7 +246,7 @@ impl Consumers {
         let mut member = before.unwrap_or_else(|| Member {
             client: client.clone(),
             has_double: false,
-            twin: None,
+            second_connection: None,
             fingerprint: 0,
             wants_last_offset: false,
             broadcasts: false,
@@ -306,19 +306,19 @@ impl Consumers {
         let address = |connection| self.members.get(&connection).map(|it| it.client.address.clone());
         let addresses = [address(here)?, address(other)?];
         let are_elsewhere = host(&addresses[0]) != host(&addresses[1]);
-        let are_twins = !are_elsewhere && self.members[&here].has_subscribed_with(&self.members[&other]);
+        let are_one_process = !are_elsewhere && self.members[&here].has_subscribed_with(&self.members[&other]);
         let older = self.members.get_mut(&here.min(other)).filter(|it| !it.has_double)?;
         let newer = Some(here.max(other));
-        if are_twins || older.twin == newer {
-            older.twin = newer;
+        if are_one_process || older.second_connection == newer {
+            older.second_connection = newer;
             return None;
         }
         older.has_double = here < other || are_elsewhere;
         older.has_double.then_some(addresses)
     }
 
-    /// Client ids of the group, as the client at the address `asker` has to see them ([`same_id`]).
-    pub fn ids(&self, asker: &str) -> BTreeSet<String> {
+    /// Client ids of the group, as the client at the address `client_address` has to see them ([`same_id`]).
+    pub fn ids(&self, client_address: &str) -> BTreeSet<String> {
         let mut by_id = BTreeMap::<&str, Vec<&Member>>::new();
         // From the newest on. An older one without a sign of life since then is a connection that was lost.
         for member in self.members.values().rev() {
@@ -330,8 +330,8 @@ impl Consumers {
         let names = |(id, mut same): (&str, Vec<&Member>)| {
             // All broker sets have to agree on the order. They see different ports of a client.
             same.sort_by(|one, other| host(&one.client.address).cmp(host(&other.client.address)));
-            let exact = same.iter().position(|it| *it.client.address == *asker);
-            let own = exact.or_else(|| same.iter().position(|it| host(&it.client.address) == host(asker)));
+            let exact = same.iter().position(|it| *it.client.address == *client_address);
+            let own = exact.or_else(|| same.iter().position(|it| host(&it.client.address) == host(client_address)));
             same_id::names(id, own.unwrap_or(0), same.len())
         };
         by_id.into_iter().flat_map(names).collect()

@@ -1,13 +1,14 @@
 //! In which groups each connection is, and which connections a client has.
 
-use super::{ConnectionId, MOST_GROUPS};
+use super::{ConnectionId, MAX_GROUPS};
 use crate::Limit;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Groups of all connections together. They take some 1 GB.
-const MOST: Limit<usize> = Limit { usual: 1_000_000, small: 20_000 };
-/// Beyond [`MOST`] a connection may be in so many groups. So strangers do not keep ordinary clients out.
+const MAX_MEMBERSHIPS: Limit<usize> = Limit { usual: 1_000_000, small: 20_000 };
+/// Beyond [`MAX_MEMBERSHIPS`] a connection may be in so many groups. So unauthenticated peers do not keep ordinary
+/// clients out.
 const ORDINARY: usize = 10;
 
 /// What a client is in a group.
@@ -33,13 +34,13 @@ fn weight(id: &str) -> usize {
 }
 
 impl Memberships {
-    /// A client is in a group from now on, or has a new id there. False if its connection is in [`MOST_GROUPS`]
+    /// A client is in a group from now on, or has a new id there. False if its connection is in [`MAX_GROUPS`]
     /// already, or all connections are in too many.
     pub(super) fn enter(&mut self, connection: ConnectionId, side: Side, group: &str, id: &Arc<str>) -> bool {
         let groups = self.of_connection.entry(connection).or_default();
         let key = (side, group.to_owned());
-        let most = if self.all < MOST.get() { MOST_GROUPS } else { ORDINARY };
-        if groups.len() >= most && !groups.contains_key(&key) {
+        let max = if self.all < MAX_MEMBERSHIPS.get() { MAX_GROUPS } else { ORDINARY };
+        if groups.len() >= max && !groups.contains_key(&key) {
             return false;
         }
         let before = groups.insert(key, id.clone());
@@ -77,10 +78,10 @@ impl Memberships {
         self.of_connection.get(&connection).map(|it| it.keys().cloned().collect()).unwrap_or_default()
     }
 
-    /// At most `most` connections of a client, the newest first.
-    pub(crate) fn newest_of(&self, client_id: &str, most: usize) -> Vec<ConnectionId> {
+    /// At most `max` connections of a client, the newest first.
+    pub(crate) fn newest_of(&self, client_id: &str, max: usize) -> Vec<ConnectionId> {
         let id: Arc<str> = client_id.into();
         let all = self.of_client.range((id.clone(), 0)..=(id, ConnectionId::MAX));
-        all.rev().take(most).map(|((_, connection), _)| *connection).collect()
+        all.rev().take(max).map(|((_, connection), _)| *connection).collect()
     }
 }

@@ -6,7 +6,7 @@
 use proto::Millis;
 use std::collections::BTreeMap;
 
-/// Shortest time between two notifications of a group, in ms.
+/// Minimum time between two notifications of a group, in ms.
 const PAUSE: Millis = 100;
 /// Members of a group that are notified in each millisecond of the pause, on average. Each of them then asks for the
 /// list of all members.

@@ -1,6 +1,6 @@
 //! What consumers subscribe to. Consumers that want the same of a topic share the memory for it.
 
-use super::{MOST_IN_ALL, MOST_SUBSCRIBED, ORDINARY};
+use super::{MAX_SUBSCRIBED, MAX_SUBSCRIBED_TOTAL, ORDINARY};
 use crate::filter::COMPILED_SIZE;
 use crate::filter::subscription::{SQL92, SqlExpression, TagFilter, is_tag};
 use proto::Millis;
@@ -21,8 +21,8 @@ impl SubscribedBytes {
 
     /// Whether a heartbeat may add so many bytes.
     pub(super) fn has_room(&self, new: usize) -> bool {
-        let most = if new > ORDINARY { MOST_SUBSCRIBED } else { MOST_IN_ALL };
-        new == 0 || self.get() + new <= most
+        let max = if new > ORDINARY { MAX_SUBSCRIBED } else { MAX_SUBSCRIBED_TOTAL };
+        new == 0 || self.get() + new <= max
     }
 }
 

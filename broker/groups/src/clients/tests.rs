@@ -110,7 +110,7 @@ fn live_members_with_the_same_id_get_places_of_their_own() {
     assert!(beat(1, "h1"), "it is not");
     assert!(!beat(1, "h1") && beat(3, "h2"), "another host is another client");
     let group = table.consumers("G").expect("a group");
-    let index = |asker| group.ids(asker).iter().position(|it| it == "x");
+    let index = |client_address| group.ids(client_address).iter().position(|it| it == "x");
     // A slave that passes the question on sees another port.
     let mut indexes = ["h1:1", "h1:2", "h2:3", "h2:77"].map(index);
     assert_eq!(indexes[2], indexes[3]);
@@ -163,14 +163,14 @@ fn broadcasting_consumers_do_not_rebalance() {
 #[test]
 fn a_connection_speaks_for_so_many_groups_and_makes_room_when_it_leaves_them() {
     let mut table = ClientTable::default();
-    (0..=MOST_GROUPS).for_each(|it| table.register_producer(&format!("P{it}"), 1, client("a", 0)));
+    (0..=MAX_GROUPS).for_each(|it| table.register_producer(&format!("P{it}"), 1, client("a", 0)));
     register(&mut table, &group(&[("T", 1)]), 1, client("a", 0));
     table.register_producer("P", 2, client("b", 9));
-    assert_eq!(table.count(), (MOST_GROUPS + 1, 0));
+    assert_eq!(table.count(), (MAX_GROUPS + 1, 0));
     table.register_producer("P0", 1, client("a", 9));
     assert_eq!(table.unregister(1, Some("P1"), None), None);
     register(&mut table, &group(&[("T", 1)]), 1, client("a", 9));
-    assert_eq!(table.count(), (MOST_GROUPS, 1));
+    assert_eq!(table.count(), (MAX_GROUPS, 1));
     table.expire(5);
     assert_eq!(table.count(), (2, 1));
     table.connection_closed(1);
@@ -183,9 +183,9 @@ fn thousands_of_connections_in_thousands_of_groups_leave_room_for_ordinary_clien
     let mut table = ClientTable::default();
     for connection in 0..6 {
         let name = |it| format!("{connection}-{it}");
-        (0..MOST_GROUPS).for_each(|it| table.register_producer(&name(it), connection, client("a", 0)));
+        (0..MAX_GROUPS).for_each(|it| table.register_producer(&name(it), connection, client("a", 0)));
     }
-    assert_eq!(table.count(), (4 * MOST_GROUPS + 2 * 10, 0));
+    assert_eq!(table.count(), (4 * MAX_GROUPS + 2 * 10, 0));
     (0..6).for_each(|it| drop(table.connection_closed(it)));
     assert_eq!(table.memberships, Memberships::default());
 }
@@ -206,7 +206,7 @@ fn large_subscriptions_have_a_bound_and_ordinary_ones_always_a_place() {
     table.connection_closed(2);
     table.expire(1);
     assert_eq!(table.subscribed.get(), 0);
-    table.register_producer(&"P".repeat(LONGEST_NAME + 1), 1, client("a", 0));
+    table.register_producer(&"P".repeat(MAX_GROUP_BYTES + 1), 1, client("a", 0));
     assert_eq!(table.count(), (0, 0));
 }
 
@@ -252,9 +252,8 @@ fn an_expression_is_compiled_once_for_all_heartbeats_that_have_it() {
 fn some_producers_come_from_all_parts_of_a_group() {
     let mut table = ClientTable::default();
     (0..40).for_each(|connection| table.register_producer("P", connection, client("a", 0)));
-    let some = |most, turn| -> Vec<ConnectionId> {
-        table.some_producers("P", most, turn).into_iter().map(|it| it.0).collect()
-    };
+    let some =
+        |max, turn| -> Vec<ConnectionId> { table.some_producers("P", max, turn).into_iter().map(|it| it.0).collect() };
     assert_eq!((some(4, 0), some(4, 13)), (vec![0, 10, 20, 30], vec![13, 23, 33, 3]));
     assert_eq!(some(64, 39)[..2], [39, 0]);
     assert!(table.some_producers("Q", 4, 7).is_empty());

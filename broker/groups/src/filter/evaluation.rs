@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// One operator or operand takes about as long as a look at this many bytes. An expression may have thousands.
 const STEP_BYTES: usize = 64;
 /// An evaluation ends after about this many bytes. Thousands of operators on a long property would take a second.
-const MOST_EXAMINED: usize = 4 << 20;
+const MAX_EXAMINED: usize = 4 << 20;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Expression {
@@ -82,7 +82,7 @@ impl<'a> Properties<'a> {
 
     /// Whether the evaluation has ended without a result, because it took too long.
     pub(super) fn is_exhausted(&self) -> bool {
-        self.examined() > MOST_EXAMINED
+        self.examined() > MAX_EXAMINED
     }
 
     fn get(&self, number: usize) -> Value<'a> {

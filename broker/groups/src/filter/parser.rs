@@ -220,9 +220,9 @@ impl<'a> Parser<'a> {
         for part in [&value, &low, &high] {
             self.check_number(part)?;
         }
-        if let (Expression::Constant(least), Expression::Constant(most)) = (&low.expression, &high.expression)
+        if let (Expression::Constant(least), Expression::Constant(max)) = (&low.expression, &high.expression)
             && negation == Negation::Plain
-            && matches!(least.order(*most), Ok(Some(std::cmp::Ordering::Greater)))
+            && matches!(least.order(*max), Ok(Some(std::cmp::Ordering::Greater)))
         {
             return Err(self.lexer.error(low.at, "nothing is between these values: want the lower one first"));
         }

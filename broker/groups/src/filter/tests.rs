@@ -101,7 +101,7 @@ fn depth_and_length_have_limits_and_the_number_of_conditions_has_none() {
     }
     let many = vec!["a = 2"; 5_000].join(" OR ");
     assert_eq!((result(&many, "a=1"), result(&many, "a=2")), ("no", "yes"));
-    assert_eq!(result(&format!("a = '{}'", "x".repeat(LONGEST)), "a=x"), "refused");
+    assert_eq!(result(&format!("a = '{}'", "x".repeat(MAX_EXPRESSION_BYTES)), "a=x"), "refused");
 }
 
 /// The caller limits the sum of this number, so it has to grow with the time that a decision takes.

@@ -2,8 +2,8 @@
 
 use std::cmp::Ordering;
 
-/// Longest text that is read as a number. No number that is meant needs more, and the time for reading it is limited.
-const LONGEST_NUMBER: usize = 1000;
+/// Maximum text that is read as a number. No number that is meant needs more, and the time for reading it is limited.
+const MAX_NUMBER_BYTES: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Value<'a> {
@@ -108,7 +108,7 @@ fn compare_doubles(left: f64, right: f64) -> Ordering {
 }
 
 fn short(text: &str) -> Result<&str, Incomparable> {
-    if text.len() <= LONGEST_NUMBER { Ok(text) } else { Err(Incomparable) }
+    if text.len() <= MAX_NUMBER_BYTES { Ok(text) } else { Err(Incomparable) }
 }
 
 /// Java's `Double.valueOf`, without its hexadecimal numbers. It allows blanks around the number, and `d` or `f` after

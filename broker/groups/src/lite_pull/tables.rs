@@ -5,7 +5,7 @@ use crate::filter::subscription::TagFilter;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-const MOST_QUEUES: usize = 100_000;
+const MAX_QUEUES: usize = 100_000;
 
 /// Where consumers have begun that were told of no offset: the offset of their first pull. Later pulls read ahead.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub(crate) struct FirstPulls(BTreeMap<GroupQueue, Option<i64>>);
 
 impl FirstPulls {
     pub(crate) fn expect(&mut self, queue: &GroupQueue) {
-        if self.0.len() >= MOST_QUEUES {
+        if self.0.len() >= MAX_QUEUES {
             self.0.clear();
         }
         self.0.entry(queue.clone()).or_default();
@@ -45,7 +45,7 @@ impl UnwantedMessages {
     }
 
     pub(super) fn note(&mut self, queue: GroupQueue, tags: TagFilter, offsets: Range<i64>) {
-        if self.0.len() >= MOST_QUEUES {
+        if self.0.len() >= MAX_QUEUES {
             self.0.clear();
         }
         self.0.insert(queue, (tags, offsets));

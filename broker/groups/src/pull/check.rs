@@ -5,7 +5,7 @@ use crate::Groups;
 use crate::clients::subscriptions::Subscription;
 use crate::clients::{ClientTable, ConnectionId};
 use crate::filter::subscription::{TagFilter, is_tag};
-use crate::read_filter::{PullFilter, check_expression_type};
+use crate::read_filter::{ReadFilter, check_expression_type};
 use crate::settings::group_settings;
 use catalog::Settings;
 use config::error::{ForbiddenBy, OperationError, group_missing, topic_missing};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(super) struct Checked {
     pub(super) topic: Arc<str>,
     pub(super) group: Arc<SubscriptionGroupConfig>,
-    pub(super) filter: PullFilter,
+    pub(super) filter: ReadFilter,
     /// The subscription that the filter is made of, unless the pull has brought its own.
     pub(super) subscription: Option<Arc<Subscription>>,
 }
@@ -77,10 +77,10 @@ fn filter(
     connection: ConnectionId,
     request: &PullRequest,
     subscription: Option<&Subscription>,
-) -> Result<PullFilter, OperationError> {
+) -> Result<ReadFilter, OperationError> {
     if let Some(subscribed) = subscription {
         if is_tag(Some(&subscribed.data.expression_type)) {
-            return subscribed.tags().map(PullFilter::Tags).ok_or_else(|| no_tags(&subscribed.data.sub_string));
+            return subscribed.tags().map(ReadFilter::Tags).ok_or_else(|| no_tags(&subscribed.data.sub_string));
         }
         check_expression_type(&groups.replica.live(), &subscribed.data.expression_type)?;
         let failed = |why: String| OperationError::FilterMissing(why);
@@ -88,14 +88,14 @@ fn filter(
         // The expression is compiled without the lock.
         let sql =
             subscribed.filter.as_ref().ok_or_else(missing)?.compiled().map_err(|error| failed(error.to_string()))?;
-        return Ok(retries(groups, connection, request).unwrap_or(PullFilter::Sql(sql)));
+        return Ok(retries(groups, connection, request).unwrap_or(ReadFilter::Sql(sql)));
     }
     let expression = request.expression.as_deref().unwrap_or("");
     if is_tag(request.expression_type.as_deref()) {
-        return TagFilter::parse(expression).map(PullFilter::Tags).ok_or_else(|| no_tags(expression));
+        return TagFilter::parse(expression).map(ReadFilter::Tags).ok_or_else(|| no_tags(expression));
     }
     check_expression_type(&groups.replica.live(), request.expression_type.as_deref().unwrap_or_default())?;
-    let own = PullFilter::own(expression).map_err(|it| OperationError::BadExpression(it.to_string()))?;
+    let own = ReadFilter::own(expression).map_err(|it| OperationError::BadExpression(it.to_string()))?;
     Ok(retries(groups, connection, request).unwrap_or(own))
 }
 
@@ -128,12 +128,12 @@ fn subscribed(
 }
 
 /// With `filterSupportRetry`, the filter for a retry topic to which a group has subscribed with SQL92.
-fn retries(groups: &Groups, connection: ConnectionId, request: &PullRequest) -> Option<PullFilter> {
+fn retries(groups: &Groups, connection: ConnectionId, request: &PullRequest) -> Option<ReadFilter> {
     if !groups.replica.live().filter_support_retry || !request.topic.starts_with(RETRY_PREFIX) {
         return None;
     }
     let (clients, group) = (groups.clients.clone(), request.group.clone());
-    Some(PullFilter::Retries(Box::new(move |topic| clients.lock().consumers(&group)?.filter(connection, topic))))
+    Some(ReadFilter::Retries(Box::new(move |topic| clients.lock().consumers(&group)?.filter(connection, topic))))
 }
 
 fn no_tags(expression: &str) -> OperationError {

@@ -1,4 +1,4 @@
-//! Decides what a pull answers, from the state of the replica and of the queue. Pure.
+//! Decides what a pull responds, from the state of the replica and of the queue. Pure.
 //!
 //! If a consumer is beyond the end of a queue, only a master whose queues are complete moves it back. A slave may be
 //! behind its master. A new master's queues may still grow, and an old master may not know its successor. All of these
@@ -71,7 +71,7 @@ pub enum PullOutcome {
     Moved,
 }
 
-/// The answer to a pull, and whether the pull may wait for a better one.
+/// The response to a pull, and whether the pull may wait for a better one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PullDecision {
     pub outcome: PullOutcome,
@@ -116,7 +116,7 @@ pub(crate) fn master_may_have(status: GetStatus) -> bool {
     matches!(status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving | GetStatus::OffsetFoundNull)
 }
 
-/// What RocketMQ's master answers.
+/// What RocketMQ's master responds.
 fn outcome(status: GetStatus, offset: i64) -> PullOutcome {
     match status {
         GetStatus::Found => PullOutcome::Found,

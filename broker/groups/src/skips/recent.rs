@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 /// For so long and so many, `doctor` shows the skips that nobody has asked for.
 const SHOWN_MS: i64 = 24 * 3_600_000;
-const MOST_SHOWN: usize = 100;
+const MAX_SHOWN: usize = 100;
 
 /// The oldest first, one for each group, topic and reason.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ impl RecentSkips {
             self.0.iter().position(|it| (&it.group, &it.topic, it.reason) == (&new.group, &new.topic, new.reason));
         let earlier = same.and_then(|at| self.0.remove(at)).filter(|it| new.at_ms - it.at_ms < SHOWN_MS);
         new.messages += earlier.map_or(0, |it| it.messages);
-        if self.0.len() == MOST_SHOWN {
+        if self.0.len() == MAX_SHOWN {
             self.0.pop_front();
         }
         self.0.push_back(new);

@@ -5,7 +5,7 @@ use catalog::InFlight;
 
 /// Ranges that may be acknowledged before this master has handed them out. Acknowledgements beyond that are ignored, so
 /// their messages come again.
-const MOST_DONE_AHEAD: usize = 1_000;
+const MAX_DONE_AHEAD: usize = 1_000;
 
 /// Which master has issued a receipt handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,8 +13,8 @@ pub(crate) enum Issuer {
     ThisMaster,
     /// Its last pops may be unknown here.
     EarlierMaster,
-    /// An earlier master, for a message that this queue does not have. The queue was cut since, and may have another
-    /// one in its place. Such a handle says nothing about messages that are not known to be in flight.
+    /// An earlier master, for a message that this queue does not have. The queue was truncated since, and may have
+    /// another one in its place. Such a handle says nothing about messages that are not known to be in flight.
     Doubtful,
 }
 
@@ -100,7 +100,7 @@ impl PopQueue {
         let end = self.done_ahead.remove(&(offset + 1)).unwrap_or(offset + 1);
         match before.filter(|it| it.1 == offset) {
             Some((begin, _)) => drop(self.done_ahead.insert(begin, end)),
-            None if self.done_ahead.len() < MOST_DONE_AHEAD => drop(self.done_ahead.insert(offset, end)),
+            None if self.done_ahead.len() < MAX_DONE_AHEAD => drop(self.done_ahead.insert(offset, end)),
             None => {}
         }
         self.pass_done();

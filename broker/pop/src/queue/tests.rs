@@ -13,11 +13,12 @@ fn attempt(id: &str) -> PopOrder {
     PopOrder::InOrder { attempt_id: Some(id.to_owned()) }
 }
 
-/// Pops up to `most` messages from a queue that ends at `end`. Returns each offset with its number of earlier deliveries.
-fn pop(queue: &mut PopQueue, order: &PopOrder, now: i64, most: i64, end: i64) -> Result<Vec<(i64, i32)>, Claim> {
+/// Pops up to `max` messages from a queue that ends at `end`. Returns each offset with its number of earlier
+/// deliveries.
+fn pop(queue: &mut PopQueue, order: &PopOrder, now: i64, max: i64, end: i64) -> Result<Vec<(i64, i32)>, Claim> {
     match queue.claim(order, now) {
         Claim::From(from) => {
-            let next = (from + most).min(end).max(from);
+            let next = (from + max).min(end).max(from);
             let wanted: Vec<i64> = (from..next).collect();
             Ok(queue.hand_out(order, ReadMessages { from, wanted: &wanted, next }, now, now + INVISIBLE))
         }
@@ -214,7 +215,7 @@ fn a_queue_that_begins_later_or_ends_earlier_is_followed() {
 
 #[derive(Clone, Debug)]
 enum Step {
-    Pop { most: i64, in_order: bool },
+    Pop { max: i64, in_order: bool },
     Ack { which: prop::sample::Index },
     Wait { ms: i64 },
     Copy { confirmed: bool },
@@ -223,7 +224,7 @@ enum Step {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
-        4 => (1..6_i64, any::<bool>()).prop_map(|(most, in_order)| Step::Pop { most, in_order }),
+        4 => (1..6_i64, any::<bool>()).prop_map(|(max, in_order)| Step::Pop { max, in_order }),
         6 => any::<prop::sample::Index>().prop_map(|which| Step::Ack { which }),
         2 => (1..150_i64).prop_map(|ms| Step::Wait { ms }),
         2 => any::<bool>().prop_map(|confirmed| Step::Copy { confirmed }),
@@ -241,7 +242,7 @@ proptest! {
         let (mut queue, mut now, mut began) = (PopQueue::new(0), 1, 0);
         let mut done: BTreeSet<i64> = BTreeSet::new();
         let mut handles: Vec<(i64, i64)> = Vec::new();
-        let last = [Step::Wait { ms: 1_000 }, Step::Copy { confirmed: true }, Step::Pop { most: END, in_order: false }];
+        let last = [Step::Wait { ms: 1_000 }, Step::Copy { confirmed: true }, Step::Pop { max: END, in_order: false }];
         let finish = last.into_iter().cycle().take(9);
         let mut copy: Option<Box<PopProgress>> = None;
         for (index, step) in steps.into_iter().chain(finish).enumerate() {
@@ -252,9 +253,9 @@ proptest! {
                 prop_assert_eq!(messages(&slave), messages(&queue));
             }
             match step {
-                Step::Pop { most, in_order } => {
+                Step::Pop { max, in_order } => {
                     let order = if in_order { IN_ORDER } else { PopOrder::Any };
-                    let popped = pop(&mut queue, &order, now, most, END).unwrap_or_default();
+                    let popped = pop(&mut queue, &order, now, max, END).unwrap_or_default();
                     handles.extend(popped.into_iter().map(|(offset, _)| (offset, now)));
                 }
                 Step::Ack { which } if !handles.is_empty() => {

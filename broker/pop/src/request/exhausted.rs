@@ -32,14 +32,14 @@ impl Pop {
         if !self.request.drops_exhausted || self.order != PopOrder::Any || !queue.topic.starts_with(RETRY_PREFIX) {
             return;
         }
-        let Some(most) =
+        let Some(max_retries) =
             replica.catalog.settings().groups.get(&queue.group).map(|group| retries::max_retries(Some(group), None))
         else {
             return;
         };
         let fails_by = popped.pop_time.saturating_add(self.request.invisible_ms);
         let is_exhausted = |it: Record<'_>| {
-            it.reconsume_times >= most && fails_by.saturating_sub(it.born_timestamp) > DROPPED_AFTER_MS
+            it.reconsume_times >= max_retries && fails_by.saturating_sub(it.born_timestamp) > DROPPED_AFTER_MS
         };
         for (message, &offset) in found.messages.iter().zip(&found.offsets) {
             if let Ok(at) = handed_out.binary_search_by_key(&offset, |it| it.0)

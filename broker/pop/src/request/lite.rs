@@ -11,7 +11,7 @@ use crate::{Master, Pops};
 use catalog::Catalog;
 use catalog::attributes::{LitePolicy, MOST_OF_CLIENT};
 use config::error::OperationError;
-use groups::clients::LONGEST_ID;
+use groups::clients::MAX_ID_BYTES;
 use groups::{Caller, GroupQueue, check_bound};
 use node::clock::monotonic_ms;
 use proto::body::{LiteAction, LiteOffset, LiteOffsetKind, LiteSubscription, LiteSubscriptionRequest};
@@ -22,7 +22,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 /// Subscriptions in one request. Each copies all that its client reads.
-const MOST_IN_REQUEST: usize = 1_000;
+const MAX_IN_REQUEST: usize = 1_000;
 
 type Queues = BTreeSet<Arc<str>>;
 type Changed = Result<(), TooManyLiteTopics>;
@@ -30,8 +30,8 @@ type Changed = Result<(), TooManyLiteTopics>;
 impl Pops {
     pub fn subscribe_lite(&self, request: LiteSubscriptionRequest) -> Result<(), OperationError> {
         let count = request.subscription_set.len();
-        if !(1..=MOST_IN_REQUEST).contains(&count) {
-            let remark = format!("the request names {count} subscriptions: want 1 to {MOST_IN_REQUEST}");
+        if !(1..=MAX_IN_REQUEST).contains(&count) {
+            let remark = format!("the request names {count} subscriptions: want 1 to {MAX_IN_REQUEST}");
             return Err(OperationError::IllegalOperation(remark));
         }
         request.subscription_set.into_iter().try_for_each(|it| change(self, it))
@@ -124,7 +124,7 @@ fn read_all(pops: &Pops, client: &LiteClient, policy: LitePolicy) -> Changed {
 fn tell_loser(pops: &Pops, queue: &str, loser: &LiteClient) {
     let lite_topic = light_queue::split(queue).unwrap_or_default().1;
     let connections = pops.groups.clients().connections_of(&loser.id);
-    connections.into_iter().for_each(|connection| pops.links.unsubscribe(connection, loser, lite_topic));
+    connections.into_iter().for_each(|connection| pops.consumers.unsubscribe(connection, loser, lite_topic));
 }
 
 impl Pops {
@@ -154,8 +154,8 @@ impl Pops {
 
 fn check_id(client_id: &str) -> Result<(), OperationError> {
     match client_id.len() {
-        1..=LONGEST_ID => Ok(()),
-        len => Err(OperationError::IllegalOperation(format!("a clientId of {len} bytes: want 1 to {LONGEST_ID}"))),
+        1..=MAX_ID_BYTES => Ok(()),
+        len => Err(OperationError::IllegalOperation(format!("a clientId of {len} bytes: want 1 to {MAX_ID_BYTES}"))),
     }
 }
 
@@ -238,7 +238,7 @@ impl Pop {
         }
         for (at, queue) in queues.iter().enumerate() {
             // Another replica may have become the master in the last pause.
-            if self.pop_state().is_none() {
+            if self.state().is_none() {
                 return;
             }
             // A deletion removes the offsets before the messages, which would all come again.

@@ -1,7 +1,7 @@
 //! Operations of consumers that take no message: [`notification`] waits until there is one, [`peek`] reads without
 //! taking, and [`count_waiting`] counts the pops that wait. Each takes the pop that it asks about.
 
-use super::{PollResult, PopRequest, RECHECK_INTERVAL, awaited, deadline, is_end_of_turn, limits, order};
+use super::{PollResult, PopRequest, RECHECK_INTERVAL, awaited, deadline, is_end_of_slice, limits, order};
 use crate::Pops;
 use crate::check::{PoppedTopic, check};
 use crate::queue::PopOrder;
@@ -72,14 +72,14 @@ fn queues(replica: &Replica, from: &PoppedTopic, queue_id: i32) -> impl Iterator
 }
 
 async fn has_messages(pops: &Pops, from: &PoppedTopic, queue_id: i32, order: &PopOrder) -> bool {
-    let Some(state) = pops.pop_state() else { return false };
+    let Some(state) = pops.state() else { return false };
     for (at, queue) in queues(&pops.replica, from, queue_id).enumerate() {
         let is_free = *order == PopOrder::Any || !state.is_blocked(&queue, order);
         if is_free && pops.unpopped(&queue, order) > 0 {
             return true;
         }
-        if is_end_of_turn(at) {
-            super::end_turn().await;
+        if is_end_of_slice(at) {
+            super::end_slice().await;
         }
     }
     false
@@ -89,15 +89,15 @@ impl Pops {
     /// Returns the next messages, and how many are unread in all.
     pub fn peek(&self, request: &PopRequest) -> Result<(Vec<MessageBytes>, i64), OperationError> {
         let from = check(&self.replica, &request.topic, &request.group, request.queue_id)?;
-        let most = request.max_messages.max(1) as usize;
+        let max = request.max_messages.max(1) as usize;
         let max_bytes = self.replica.largest_read();
         let (mut messages, mut bytes, mut rest_num) = (Vec::new(), 0, 0);
         for queue in queues(&self.replica, &from, request.queue_id) {
             let unread = self.unpopped(&queue, &PopOrder::Any);
             rest_num += unread;
-            if unread > 0 && messages.len() < most && bytes < max_bytes {
+            if unread > 0 && messages.len() < max && bytes < max_bytes {
                 let source = self.replica.queues.get(&queue.topic, queue.queue_id);
-                let limit = ReadLimit { messages: most - messages.len(), bytes: max_bytes - bytes };
+                let limit = ReadLimit { messages: max - messages.len(), bytes: max_bytes - bytes };
                 let own = OwnRetries { filter: &ByTags(&|_| true), topic: &queue.topic, group: &queue.group };
                 let found = source.read(&queue.group, source.end() - unread, limit, &own);
                 bytes += found.messages.iter().map(|it| it.len()).sum::<usize>();

@@ -1,6 +1,6 @@
 //! Takes messages for a pop from the queues of its topic and of the group's retry topics.
 
-use super::{Pop, is_end_of_turn};
+use super::{Pop, is_end_of_slice};
 use crate::Pops;
 use crate::check::PoppedTopic;
 use crate::message::with_handle;
@@ -26,9 +26,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
-const MOST_VAIN_READS: usize = 16;
+const MAX_FILTERED_READS: usize = 16;
 /// They also get it when the pop's filter has examined this many bytes.
-const MOST_EXAMINED: usize = 4 << 20;
+const MAX_EXAMINED: usize = 4 << 20;
 
 /// What a pop has taken.
 #[derive(Default)]
@@ -37,7 +37,7 @@ pub(super) struct Popped {
     pub(super) body: BytesMut,
     messages: usize,
     /// Reads that have found only unwanted messages.
-    vain_reads: usize,
+    filtered_reads: usize,
     /// Bytes that the filter has examined.
     examined: usize,
     pub(super) info: OffsetInfo,
@@ -47,16 +47,16 @@ pub(super) struct Popped {
     left: Vec<GroupQueue>,
     /// Whether a queue was not read to its end, although nothing was found.
     pub(super) is_unfinished: bool,
-    /// Whether there are messages, but no memory for the answer.
+    /// Whether there are messages, but no memory for the response.
     pub(super) lacks_memory: bool,
-    /// Whether a queue was not read, because the answer would fail or the order of a message group would break.
+    /// Whether a queue was not read, because the response would fail or the order of a message group would break.
     pub(super) is_held_up: bool,
     /// Whether the topic's queues were not read, because the group has yet to begin there.
     is_new_group: bool,
     pub(super) other_members: OtherMembers,
-    /// Taken, and not in the answer. See [`super::exhausted`].
+    /// Taken, and not in the response. See [`super::exhausted`].
     pub(super) exhausted: Vec<PoppedMessage>,
-    /// Only while there are messages to answer with.
+    /// Only while there are messages to respond with.
     _permit: Option<PopPermit>,
 }
 
@@ -113,10 +113,11 @@ enum Next {
 }
 
 impl Pop {
-    /// Takes the messages that are in flight under this pop's attempt id. Its client has not got the answer with them.
+    /// Takes the messages that are in flight under this pop's attempt id. Its client has not got the response with
+    /// them.
     pub(super) fn read_again(&self, pops: &Pops) -> Popped {
         let mut popped = Popped { pop_time: wall_ms(), ..Popped::default() };
-        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(state)) = (&self.order, self.pop_state()) else {
+        let (PopOrder::InOrder { attempt_id: Some(_) }, Some(state)) = (&self.order, self.state()) else {
             return popped;
         };
         let topics = match &self.lite {
@@ -131,7 +132,7 @@ impl Pop {
         };
         let batches = state.with_table(|table| table.batches_of_attempt(&topics, &self.from.group, &self.order));
         popped.other_members = self.other_members(pops);
-        // The handles of the lost answer must not work any more.
+        // The handles of the lost response must not work any more.
         popped.pop_time = batches.iter().map(|batch| batch.pop_time + 1).fold(popped.pop_time, i64::max);
         for batch in batches {
             self.read_up_to(pops, batch.queue, batch.messages, &self.order, &mut popped);
@@ -163,9 +164,9 @@ impl Pop {
         OtherMembers::of(&pops.groups, self.caller.id(), &self.from.group, &self.from.topic, &self.filter)
     }
 
-    /// Messages whose answer fails stay invisible, and lose an attempt. So none is taken while that is likely.
+    /// Messages whose response fails stay invisible, and lose an attempt. So none is taken while that is likely.
     async fn read_queues(&self, pops: &Arc<Pops>) -> Popped {
-        if let Some(state) = self.pop_state()
+        if let Some(state) = self.state()
             && !state.tables.slaves_respond().await
         {
             return Popped { is_held_up: true, ..Popped::default() };
@@ -181,7 +182,7 @@ impl Pop {
     /// waits for the end of the other.
     async fn take_from_queues(&self, pops: &Arc<Pops>) -> Popped {
         let mut popped = Popped { pop_time: wall_ms(), other_members: self.other_members(pops), ..Popped::default() };
-        if self.pop_state().is_none() {
+        if self.state().is_none() {
             return popped;
         }
         if let Some(client) = &self.lite {
@@ -241,7 +242,7 @@ impl Pop {
     async fn read_each(&self, pops: &Pops, topic: &Arc<str>, ids: impl Iterator<Item = i32>, popped: &mut Popped) {
         for (at, queue_id) in ids.enumerate() {
             // Another replica may have become the master in the last pause.
-            if self.pop_state().is_none() {
+            if self.state().is_none() {
                 return;
             }
             self.read_queue(pops, topic, queue_id, popped);
@@ -252,9 +253,9 @@ impl Pop {
     }
 
     /// Call this in a loop over queues, after the one at index `queue`. It lets other requests have their turn. False
-    /// if the pop has to answer with what it has, because there is no memory to keep that meanwhile.
+    /// if the pop has to respond with what it has, because there is no memory to keep that meanwhile.
     pub(super) async fn goes_on(&self, held_pops: &HeldPops, queue: usize, popped: &mut Popped) -> bool {
-        if !is_end_of_turn(queue) {
+        if !is_end_of_slice(queue) {
             return true;
         }
         if popped.has_messages() && self.caller.lacks_memory() {
@@ -263,7 +264,7 @@ impl Pop {
         self.filter.shrink();
         popped.wake_others(held_pops);
         let _counted = self.caller.reserve(popped.body.capacity());
-        super::end_turn().await;
+        super::end_slice().await;
         true
     }
 
@@ -273,10 +274,10 @@ impl Pop {
     }
 
     /// `claimed_as` decides whether messages in flight hold this pop up.
-    fn read_up_to(&self, pops: &Pops, queue: GroupQueue, most: usize, claimed_as: &PopOrder, popped: &mut Popped) {
+    fn read_up_to(&self, pops: &Pops, queue: GroupQueue, max: usize, claimed_as: &PopOrder, popped: &mut Popped) {
         let replica = &pops.replica;
         let GroupQueue { ref topic, queue_id, .. } = queue;
-        let max_messages = (self.request.max_messages.max(1) as usize).saturating_sub(popped.messages).min(most);
+        let max_messages = (self.request.max_messages.max(1) as usize).saturating_sub(popped.messages).min(max);
         let max_bytes = replica.largest_read().saturating_sub(popped.body.len());
         if max_messages == 0 || max_bytes == 0 || popped.lacks_memory {
             // Without an offset, the queue's messages would not count as unread.
@@ -285,7 +286,7 @@ impl Pop {
             }
             return popped.leave(&queue, pops.unpopped(&queue, &self.order));
         }
-        while popped.vain_reads < MOST_VAIN_READS && popped.examined < MOST_EXAMINED {
+        while popped.filtered_reads < MAX_FILTERED_READS && popped.examined < MAX_EXAMINED {
             let Some(claim) = self.claim(pops, &queue, claimed_as, popped) else { return };
             let (from, authority, began) = (claim.from, master_authority(replica), Instant::now());
             let barrier = self.barrier(replica, &queue).unwrap_or(i64::MAX);
@@ -321,7 +322,7 @@ impl Pop {
             if self.take(pops, &claim, &found, decision, popped) == Next::Leave {
                 return;
             }
-            popped.vain_reads += 1;
+            popped.filtered_reads += 1;
         }
         popped.is_unfinished = true;
         popped.leave(&queue, pops.unpopped(&queue, &self.order));
@@ -348,9 +349,9 @@ impl Pop {
         order: &PopOrder,
         popped: &mut Popped,
     ) -> Option<Claim<'a>> {
-        let state = self.pop_state()?;
+        let state = self.state()?;
         for _ in 0..2 {
-            match pops.claim_pop(&state, queue, order) {
+            match pops.claim(&state, queue, order) {
                 Read::From(from) => return Some(Claim { state, queue, from }),
                 Read::Busy | Read::Blocked | Read::Full => return None,
                 Read::NoOffset if self.begin(pops, queue, popped) => {}
@@ -439,7 +440,7 @@ impl Pop {
         pops.groups.reads().popped(reader, offsets, delivered, self.caller.client());
     }
 
-    /// Adds a message to the answer. One from a retry topic gets the name of the topic that was asked for.
+    /// Adds a message to the response. One from a retry topic gets the name of the topic that was asked for.
     fn add(&self, replica: &Replica, claim: &Claim<'_>, message: &[u8], offset: i64, popped: &mut Popped) {
         let Claim { queue, from, .. } = *claim;
         let is_retry = *queue.topic != *self.from.topic && queue.topic.starts_with(RETRY_PREFIX);

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Popped messages that are kept, and as many acknowledgements. They take some 200 MB. A master has so many if
 /// its groups pop 17,000 messages a second, and hide each for a minute.
-const MOST: Limit<usize> = Limit { usual: 1_000_000, small: 6 };
+const MAX_MESSAGES: Limit<usize> = Limit { usual: 1_000_000, small: 6 };
 
 /// The kinds of records, by their tags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl PopRecords {
         match record {
             PopRecord::CheckPoint => {
                 let Some((id, point)) = check_point(body) else { return };
-                if self.popped < MOST.get() {
+                if self.popped < MAX_MESSAGES.get() {
                     self.popped += point.open_offsets().len().max(1);
                     self.check_points.insert((id, point.invisible_time), point);
                 } else if self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it) {
@@ -96,7 +96,7 @@ impl PopRecords {
                 }
             }
             // Its messages come again.
-            PopRecord::Ack if self.acked >= MOST.get() => {}
+            PopRecord::Ack if self.acked >= MAX_MESSAGES.get() => {}
             PopRecord::Ack => {
                 let Ok(ack) = proto::json::from_request::<PopAck>(body) else { return };
                 let id = pop_id(&ack.topic, &ack.consumer_group, ack.queue_id, ack.start_offset, ack.pop_time);

@@ -37,8 +37,8 @@ fn the_longest_due_messages_of_all_queues_come_first() {
         assert_eq!(pop(&mut table, &name, 2, visible_at), Read::From(0));
     }
     assert_eq!((table.next_due(), table.due(99, 9)), (Some(100), Due::default()));
-    let due = |table: &mut PopTable, now, most| -> Vec<String> {
-        let due = table.due(now, most).messages;
+    let due = |table: &mut PopTable, now, max| -> Vec<String> {
+        let due = table.due(now, max).messages;
         due.iter().map(|it| format!("{}{}:{}", it.queue.group, it.queue.queue_id, it.offset)).collect()
     };
     assert_eq!(due(&mut table, 250, 3), ["G1:0", "G1:1", "H0:0"]);
@@ -104,13 +104,13 @@ fn what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue() {
 
 #[test]
 fn messages_that_were_popped_in_order_are_copied_when_the_group_wants_any_order() {
-    for (most, read) in [(usize::MAX, Read::From(1)), (1, Read::Full)] {
+    for (max, read) in [(usize::MAX, Read::From(1)), (1, Read::Full)] {
         let mut table = PopTable::default();
         let (name, order) = (queue("G", 0), PopOrder::InOrder { attempt_id: None });
-        assert_eq!(table.claim(&name, Some(0), &order, most, 0), Read::From(0));
+        assert_eq!(table.claim(&name, Some(0), &order, max, 0), Read::From(0));
         table.hand_out(&name, &order, ReadMessages { from: 0, wanted: &[0], next: 1 }, 1, 100);
         assert_eq!((table.due(100, 9).free.len(), table.next_due()), (1, None));
-        assert_eq!(table.claim(&name, Some(0), &PopOrder::Any, most, 200), read);
+        assert_eq!(table.claim(&name, Some(0), &PopOrder::Any, max, 200), read);
         assert_eq!((table.next_due(), table.due(200, 9).messages.len()), (Some(100), 1), "{read:?}");
     }
 }
@@ -120,7 +120,7 @@ fn messages_in_flight_have_a_limit_that_no_group_passes() {
     let mut table = PopTable::default();
     let names: Vec<_> = (0..9).map(|it| queue("G", it)).collect();
     let popped = names.iter().filter(|it| pop(&mut table, it, 10, 100) != Read::Full).count();
-    assert_eq!((popped, table.in_flight, table.queues.len()), (8, MOST_IN_ALL.get(), 8));
+    assert_eq!((popped, table.in_flight, table.queues.len()), (8, MAX_IN_FLIGHT_TOTAL.get(), 8));
     let changed = InFlight { pop_time: 9, visible_at: 900, ..InFlight::default() };
     let of_earlier_master = |offset| Receipt { offset, pop_time: 1, issuer: Issuer::EarlierMaster };
     assert_eq!(table.change(&names[0], 0, of_earlier_master(70), changed), ReceiptOutcome::Unknown);
@@ -129,7 +129,7 @@ fn messages_in_flight_have_a_limit_that_no_group_passes() {
         ReceiptOutcome::Done,
         "it is in flight already"
     );
-    assert_eq!(table.in_flight, MOST_IN_ALL.get());
+    assert_eq!(table.in_flight, MAX_IN_FLIGHT_TOTAL.get());
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn a_group_that_acknowledges_nothing_does_not_stop_the_others() {
     let mut table = PopTable::default();
     let (greedy, modest) = (queue("G", 0), queue("H", 0));
     while pop(&mut table, &greedy, 10, 100) != Read::Full {}
-    assert_eq!(table.in_flight, MOST.get());
+    assert_eq!(table.in_flight, MAX_IN_FLIGHT.get());
     assert!(matches!(pop(&mut table, &modest, 10, 100), Read::From(_)));
     assert_eq!(table.take_freed(), []);
     for offset in 0..20 {

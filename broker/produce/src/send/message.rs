@@ -117,8 +117,8 @@ impl Send {
             let added = ADDED_LATER + if matches!(wait, Wait::Commit) { key.len() } else { 0 };
             // The broker could not append such a message again, and it would keep the log from expiring.
             if !matches!(wait, Wait::Nothing) && stored.len() + added > properties::MAX_BYTES {
-                let most = properties::MAX_BYTES.saturating_sub(added);
-                let remark = format!("the message is illegal: one that waits may have {most} bytes of properties");
+                let max = properties::MAX_BYTES.saturating_sub(added);
+                let remark = format!("the message is illegal: one that waits may have {max} bytes of properties");
                 return Err(OperationError::IllegalMessage(remark));
             }
             let message = self.message(
@@ -136,7 +136,7 @@ impl Send {
                 let remark = format!("the message is illegal: its copy would not fit a log file of {file_size} bytes");
                 return Err(OperationError::IllegalMessage(remark));
             }
-            messages.push(self.waiting(replica, message, wait)?);
+            messages.push(self.deferred(replica, message, wait)?);
             unique_key.get_or_insert_with(|| key.to_string());
             if let (Cow::Owned(added), true) = (key, self.request.is_batch) {
                 added_keys.push(added);
@@ -183,7 +183,7 @@ impl Send {
     }
 
     /// The message as it is stored while it waits.
-    fn waiting(&self, replica: &Replica, message: Message, wait: Wait) -> Result<Message, OperationError> {
+    fn deferred(&self, replica: &Replica, message: Message, wait: Wait) -> Result<Message, OperationError> {
         let now = match wait {
             Wait::Nothing => return Ok(message),
             Wait::Commit => return Ok(transactions::half(message)),
@@ -239,9 +239,9 @@ impl Send {
         if inner.is_empty() {
             return Err(illegal("it is empty".into()));
         }
-        let most = light_queue::MOST_IN_SEND;
-        if inner.iter().flat_map(|it| light_queue::wanted(&self.topic, &it.properties)).nth(most).is_some() {
-            return Err(illegal(format!("its messages name more than {most} light queues")));
+        let max = light_queue::MOST_IN_SEND;
+        if inner.iter().flat_map(|it| light_queue::wanted(&self.topic, &it.properties)).nth(max).is_some() {
+            return Err(illegal(format!("its messages name more than {max} light queues")));
         }
         Ok(inner)
     }
@@ -343,13 +343,13 @@ impl Send {
         let replica = &sends.replica;
         let has_queue = |name: &str| replica.queues.get(name, light_queue::QUEUE_ID).bounds().is_some();
         let Some(name) = new.first() else { return Ok(()) };
-        let most = replica.config.max_lmq_consume_queue_num;
-        let room = most.saturating_sub(replica.queues.local_topic_count(light_queue::PREFIX));
+        let max = replica.config.max_lmq_consume_queue_num;
+        let room = max.saturating_sub(replica.queues.local_topic_count(light_queue::PREFIX));
         if sends.light_queues.lock().admit(monotonic_ms(), new, room, has_queue) {
             return Ok(());
         }
         let remark =
-            format!("no light queue {name}: {most} exist, or were named within an hour (maxLmqConsumeQueueNum)");
+            format!("no light queue {name}: {max} exist, or were named within an hour (maxLmqConsumeQueueNum)");
         Err(OperationError::TooManyLightQueues(remark))
     }
 

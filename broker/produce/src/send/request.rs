@@ -19,7 +19,7 @@ pub struct SendRequest {
     pub has_unique_ids: bool,
     /// See [`proto::forward::LAYOUT`].
     pub layout: Option<u64>,
-    /// Set if a relay repeats the send, because its answer was lost with an earlier master.
+    /// Set if a relay retries the send, because its response was lost with an earlier master.
     pub repeat: Option<Repeat>,
     /// How often consumers have failed at the message.
     pub attempts: i32,

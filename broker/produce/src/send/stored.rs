@@ -70,7 +70,7 @@ type Outcomes = PerSend<Result<Stored, OperationError>>;
 /// Why sends were not stored together.
 enum Failure {
     Refused(OperationError),
-    /// One of them is illegal, is beyond a limit, or may be a repeat.
+    /// One of them is illegal, is beyond a limit, or may be a retry.
     Differ,
 }
 
@@ -111,7 +111,7 @@ fn store_together(
         if !is_single && ready.iter().any(|send| send.evidence.is_marked()) {
             return Err(Failure::Differ);
         }
-        // Ask this first: within one epoch the log of a master is not cut.
+        // Ask this first: within one epoch the log of a master is not truncated.
         mastership.writer.check_open().map_err(failure)?;
         let fingerprints: SmallVec<_, USUAL_MESSAGES> = messages.iter().map(|it| replica.log.fingerprint(it)).collect();
         let recent = replica.log.recent_messages(replica.config.deduplication_window_messages);
@@ -119,7 +119,7 @@ fn store_together(
             let copies = first_copies(sends, &recent, messages, &fingerprints, send.evidence, send.encoded.has_queue);
             found = send.found(replica, mastership.epoch, &copies.map_err(Failure::Refused)?);
         } else if messages.iter().zip(&fingerprints).any(|(it, key)| recent.copies(it, *key).next().is_some())
-            || repeat_each_other(ready, &fingerprints)
+            || retry_each_other(ready, &fingerprints)
         {
             return Err(Failure::Differ);
         }
@@ -139,13 +139,13 @@ fn store_together(
         let refusal = |refusal| if is_single { Failure::Refused(refusal) } else { Failure::Differ };
         check_limits(sends, ready, new).map_err(refusal)?;
     }
-    // After the lookup, because a repeat gets the answer of its first copy also when its queue has changed since.
-    let placing = ready.iter().any(|send| send.layout.is_some()).then(|| sends.topics.lock_layouts());
-    if placing.is_some() && !ready.iter().all(|send| send.has_present_layout(replica)) {
+    // After the lookup, because a retry gets the response of its first copy also when its queue has changed since.
+    let layouts = ready.iter().any(|send| send.layout.is_some()).then(|| sends.topics.lock_layouts());
+    if layouts.is_some() && !ready.iter().all(|send| send.has_present_layout(replica)) {
         return Err(if is_single { Failure::Refused(OperationError::OtherLayout) } else { Failure::Differ });
     }
     let appended = mastership.writer.append_unannounced(new).map_err(failure)?;
-    drop(placing);
+    drop(layouts);
     replica.quotas.sent_at.store(monotonic_ms(), Ordering::Relaxed);
     if let Some((recent, fingerprints)) = lookup {
         recent.add(&fingerprints[known..], &appended);
@@ -177,7 +177,7 @@ fn check_limits(sends: &Sends, ready: &mut [Ready], mut messages: &[Message]) ->
 
 /// Whether a send with unique ids begins like an earlier one of these. Without such ids equal messages are all new,
 /// because their connection still waits for the first response.
-fn repeat_each_other(ready: &[Ready], fingerprints: &[Fingerprint]) -> bool {
+fn retry_each_other(ready: &[Ready], fingerprints: &[Fingerprint]) -> bool {
     let firsts = ready.iter().scan(0, |next, send| Some(std::mem::replace(next, *next + send.encoded.count)));
     let mut all = ready.iter().zip(firsts.clone()).filter(|(send, _)| send.evidence.has_unique_ids());
     all.any(|(_, own)| {
@@ -210,7 +210,7 @@ impl Ready {
         }
     }
 
-    /// The answer for the first messages of the send, of which the log has these copies, and their number.
+    /// The response for the first messages of the send, of which the log has these copies, and their number.
     fn found(&mut self, replica: &Replica, epoch: Epoch, copies: &[LogSlice]) -> Option<(Stored, usize)> {
         let copies: Vec<_> = copies.iter().map_while(|it| Record::decode(it).ok()).collect();
         let first = copies.first()?;

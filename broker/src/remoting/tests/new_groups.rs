@@ -91,7 +91,7 @@ async fn a_group_gets_all_since_its_creation_however_late_its_first_consumer_com
     broker.stop().await;
 
     let broker = with_group_created_ahead().await;
-    broker.until(|_| broker.broker().pops.serves_pops()).await;
+    broker.until(|_| broker.broker().pops.is_loaded()).await;
     assert_eq!(pop(&broker, "ahead").await, ["after", "last"]);
     broker.stop().await;
 }
@@ -118,7 +118,7 @@ async fn make_old(broker: &Fixture, group: &str) {
     assert_eq!(broker.ask(request::UPDATE_CONSUMER_OFFSET, &commit).await.code, response::SUCCESS);
     let mut facts = topics::GroupFacts::default();
     for _ in 0..2 {
-        facts.look(&broker.broker().topics).await;
+        facts.poll(&broker.broker().topics).await;
     }
 }
 

@@ -6,7 +6,7 @@ use proto::topic::{MAX_RETRY_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPI
 use queues::DelayLevels;
 use std::borrow::Cow;
 
-/// A waiting message that can never be delivered. Messages of transactions wait in the same form.
+/// A scheduled message that can never be delivered. Messages of transactions wait in the same form.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Undeliverable {
     #[error("it does not say which topic it is for")]
@@ -88,10 +88,10 @@ mod tests {
     #[test]
     fn a_delayed_message_waits_and_comes_back_where_it_was_for() {
         let levels = DelayLevels::default();
-        let waiting = at_delay_level(message("DELAY\u{1}99\u{2}TAGS\u{1}A\u{2}"), &levels);
-        assert_eq!((&*waiting.topic, waiting.queue_id), (SCHEDULE_TOPIC, 17));
-        expect_test::expect!["TAGS=A|DELAY=18|REAL_TOPIC=T|REAL_QID=3|"].assert_eq(&readable(&waiting.properties));
-        let encoded = bytes(&waiting);
+        let scheduled = at_delay_level(message("DELAY\u{1}99\u{2}TAGS\u{1}A\u{2}"), &levels);
+        assert_eq!((&*scheduled.topic, scheduled.queue_id), (SCHEDULE_TOPIC, 17));
+        expect_test::expect!["TAGS=A|DELAY=18|REAL_TOPIC=T|REAL_QID=3|"].assert_eq(&readable(&scheduled.properties));
+        let encoded = bytes(&scheduled);
         let back = delivered(&Record::decode(&encoded).expect("a record")).expect("deliverable");
         assert_eq!((&*back.topic, back.queue_id, back.reconsume_times, back.flag), ("T", 3, 2, 7));
         assert_eq!((&back.body[..], back.born_timestamp), (&b"body"[..], 11));

@@ -1,8 +1,8 @@
-//! Moves on the place of the timer topic's queue from which a successor has to read, and which the log has to keep.
+//! Moves on the offset of the timer topic's queue from which a successor has to read, and which the log has to keep.
 
 use super::schedule::RankedOffset;
 use super::{Counts, TimerError, message, publish, rank};
-use crate::due::with_waiting;
+use crate::due::with_scheduled;
 use crate::orphans::marked_copy;
 use crate::{Master, Timers};
 use catalog::json_file::FileError;
@@ -12,7 +12,7 @@ use node::clock::wall_ms;
 use proto::body::TimerProgress;
 use proto::queue_entry::QueueEntry;
 use proto::topic::TIMER_TOPIC;
-use queues::{Appends, InternalAppendError, LogOffset, Replica, log_position};
+use queues::{AppendError, Appends, LogOffset, Replica, log_position};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -36,14 +36,14 @@ struct Passed {
     ended: Result<bool, TimerError>,
 }
 
-/// How long timers may stay in their places of the log.
+/// How long timers may stay in their positions of the log.
 struct Stay {
-    longest_ms: i64,
+    max_stay_ms: i64,
     /// Timers below this position have to leave now.
     leave_below: LogOffset,
 }
 
-/// Moves on the place from which a successor reads. Appends timers again that wait there for long. Returns false if
+/// Moves on the offset from which a successor reads. Appends timers again that wait there for long. Returns false if
 /// there is more to do.
 pub(super) async fn advance(timers: &Arc<Timers>, master: &Arc<Master>, delivered: usize) -> Result<bool, TimerError> {
     let (passing, held) = (timers.clone(), master.clone());
@@ -62,23 +62,23 @@ pub(super) async fn advance(timers: &Arc<Timers>, master: &Arc<Master>, delivere
     ended
 }
 
-fn pass_all(timers: &Timers, master: &Master, most: i64) -> Passed {
+fn pass_all(timers: &Timers, master: &Master, max: i64) -> Passed {
     let first_open = master.schedule.lock().progress().first_open;
     let (mut to, mut moved) = (within_queue(&timers.replica, first_open), Appends::default());
-    let ended = pass_some(timers, master, most, &mut to, &mut moved);
+    let ended = pass_some(timers, master, max, &mut to, &mut moved);
     Passed { to, moved, ended }
 }
 
 fn pass_some(
     timers: &Timers,
     master: &Master,
-    most: i64,
+    max: i64,
     at: &mut i64,
     moved: &mut Appends,
 ) -> Result<bool, TimerError> {
     let replica = &timers.replica;
     let has_all = replica.log.dispatch_behind() <= 0;
-    let entries = replica.queues.get(TIMER_TOPIC, 0).local_entries(*at, most)?;
+    let entries = replica.queues.get(TIMER_TOPIC, 0).local_entries(*at, max)?;
     if has_all && entries.is_empty() && !replica.catalog.timers(|timers| timers.waiting.is_empty()) {
         // An unclean election has lost some messages.
         replica
@@ -111,7 +111,7 @@ impl Stay {
             true => second_file(log.start()..log.end(), log.file_size()),
             false => LogOffset::ZERO,
         };
-        Stay { longest_ms: i64::try_from(hours.saturating_mul(3_600_000)).unwrap_or(i64::MAX), leave_below }
+        Stay { max_stay_ms: i64::try_from(hours.saturating_mul(3_600_000)).unwrap_or(i64::MAX), leave_below }
     }
 }
 
@@ -122,7 +122,7 @@ fn second_file(log: Range<LogOffset>, file_size: u64) -> LogOffset {
     if second < log.end { second } else { LogOffset::ZERO }
 }
 
-/// Appends a waiting timer to the timer topic again, if its message is old. Returns false if it stays.
+/// Appends a scheduled timer to the timer topic again, if its message is old. Returns false if it stays.
 fn move_timer(
     replica: &Replica,
     master: &Master,
@@ -130,24 +130,24 @@ fn move_timer(
     entry: &QueueEntry,
     stay: &Stay,
     moved: &mut Appends,
-) -> Result<bool, InternalAppendError> {
-    let longest_ms = if LogOffset::of_entry(entry) < stay.leave_below { 0 } else { stay.longest_ms };
+) -> Result<bool, AppendError> {
+    let max_stay_ms = if LogOffset::of_entry(entry) < stay.leave_below { 0 } else { stay.max_stay_ms };
     let waiting = replica.catalog.timers(|timers| timers.waiting.values().sum());
     let Some(stored) = replica.queues.get(TIMER_TOPIC, 0).local_time(ranked.1) else {
         // A timer that is lost for good must not keep the log until it is due.
         return Ok(matches!(replica.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None)));
     };
-    if !master.schedule.lock().has_to_move(ranked, stored, wall_ms(), longest_ms, waiting) {
+    if !master.schedule.lock().has_to_move(ranked, stored, wall_ms(), max_stay_ms, waiting) {
         return Ok(false);
     }
-    let has_moved = with_waiting(replica.queues.get(TIMER_TOPIC, 0), ranked.1, entry, |timer| {
+    let has_moved = with_scheduled(replica.queues.get(TIMER_TOPIC, 0), ranked.1, entry, |timer| {
         match master.mastership.writer.append(&[marked_copy(replica, timer, message::moved(timer))?]) {
-            Ok(put) => {
-                moved.add(put);
+            Ok(append) => {
+                moved.add(append);
                 Ok(true)
             }
             // Its properties have no room for the mark of a copy. The log keeps it.
-            Err(InternalAppendError::Illegal(_)) => Ok(false),
+            Err(AppendError::Illegal(_)) => Ok(false),
             Err(not_now) => Err(not_now),
         }
     })?;

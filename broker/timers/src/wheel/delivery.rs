@@ -4,14 +4,14 @@ use super::message::recalled_key;
 use super::schedule::RankedOffset;
 use super::schedule::ended::{SentProperties, TimerId};
 use super::{Counts, ERRORS, TimerError, publish};
-use crate::due::{deliver, with_waiting};
+use crate::due::{deliver, with_scheduled};
 use crate::{Master, Timers};
 use node::clock::wall_ms;
 use proto::message::Record;
 use proto::properties;
 use proto::timer::{TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
-use queues::{Appends, InternalAppendError, Replica};
+use queues::{AppendError, Appends, Replica};
 use std::sync::Arc;
 
 /// Bytes after which a batch ends.
@@ -25,7 +25,7 @@ struct Batch {
     /// The number of timers that were delivered, or need not be.
     ended: usize,
     counts: Counts,
-    error: Option<InternalAppendError>,
+    error: Option<AppendError>,
 }
 
 /// Delivers timers that are due, and waits until they are confirmed.
@@ -71,11 +71,11 @@ fn append(
     master: &Master,
     (rank, offset): RankedOffset,
     batch: &mut Batch,
-) -> Result<(), InternalAppendError> {
+) -> Result<(), AppendError> {
     let entries = replica.queues.get(TIMER_TOPIC, 0).local_entries(offset, 1);
-    let entry = entries.map_err(|error| InternalAppendError::NotNow(error.to_string()))?.into_iter().next();
+    let entry = entries.map_err(|error| AppendError::NotNow(error.to_string()))?.into_iter().next();
     if let Some(entry) = entry.filter(|it| !it.is_pre_blank()) {
-        with_waiting(replica.queues.get(TIMER_TOPIC, 0), offset, &entry, |timer| {
+        with_scheduled(replica.queues.get(TIMER_TOPIC, 0), offset, &entry, |timer| {
             end(replica, master, rank, timer, batch)
         })?;
     }
@@ -89,7 +89,7 @@ fn end(
     rank: TimerRank,
     timer: &Record<'_>,
     batch: &mut Batch,
-) -> Result<(), InternalAppendError> {
+) -> Result<(), AppendError> {
     let property = |name| properties::get(timer.properties, name);
     let schedule = || master.schedule.lock();
     if let Some(recalled) = property(properties::TIMER_DELETE_UNIQUE_KEY) {
@@ -115,8 +115,8 @@ fn end(
         Some(TimerKind::Copy) => return Ok(()),
         Some(_) => {}
         None => {
-            if let Some(put) = deliver(replica, &master.mastership.writer, timer)? {
-                batch.appends.add(put);
+            if let Some(append) = deliver(replica, &master.mastership.writer, timer)? {
+                batch.appends.add(append);
                 batch.bytes += timer.size;
                 replica.metrics.timer_delivered(wall_ms().saturating_sub(rank.due()));
             }

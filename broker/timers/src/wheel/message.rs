@@ -7,8 +7,8 @@ use proto::topic::{RETRY_PREFIX, TIMER_TOPIC};
 use queues::own_message;
 use std::net::SocketAddr;
 
-/// Longest unique key of a timer that can be recalled, in bytes. RocketMQ's clients make keys of 32 bytes.
-const LONGEST_KEY: usize = 512;
+/// Maximum unique key of a timer that can be recalled, in bytes. RocketMQ's clients make keys of 32 bytes.
+const MAX_KEY_BYTES: usize = 512;
 /// The tag of messages that recall timers.
 const RECALL_TAG: &str = "_RECALL_TAG_";
 /// Properties with which producers choose a time. The first one that a message has counts.
@@ -19,8 +19,8 @@ const TIMES: [&str; 3] = [properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_M
 pub enum BadTime {
     #[error("{name}=`{value}` is no number")]
     NoNumber { name: &'static str, value: String },
-    #[error("the message is due in {due_s} s, at most {longest_s} are allowed (`timerMaxDelaySec`)")]
-    TooLate { due_s: i64, longest_s: i64 },
+    #[error("the message is due in {due_s} s, at most {max_delay_s} are allowed (`timerMaxDelaySec`)")]
+    TooLate { due_s: i64, max_delay_s: i64 },
     #[error("the timer that it recalls is due already")]
     RecallsTooLate,
 }
@@ -41,7 +41,7 @@ pub fn due(properties: &Pairs<'_>, now: i64) -> Result<Option<i64>, BadTime> {
 
 /// The message as it is stored. If it is due later than `now`, it waits in the timer topic, and its properties keep its
 /// real topic and queue.
-pub fn at_time(message: Message, now: i64, longest_s: i64) -> Result<Message, BadTime> {
+pub fn at_time(message: Message, now: i64, max_delay_s: i64) -> Result<Message, BadTime> {
     let due = due(&Pairs::of(&message.properties), now)?;
     let Some(due) = due else { return Ok(message) };
     let wait = due.saturating_sub(now);
@@ -49,13 +49,13 @@ pub fn at_time(message: Message, now: i64, longest_s: i64) -> Result<Message, Ba
         let recalls = properties::get(&message.properties, properties::TIMER_DELETE_UNIQUE_KEY).is_some();
         return if recalls { Err(BadTime::RecallsTooLate) } else { Ok(message) };
     }
-    if wait > longest_s.saturating_mul(1000) {
-        return Err(BadTime::TooLate { due_s: wait / 1000, longest_s });
+    if wait > max_delay_s.saturating_mul(1000) {
+        return Err(BadTime::TooLate { due_s: wait / 1000, max_delay_s });
     }
-    Ok(waiting(message, due))
+    Ok(scheduled(message, due))
 }
 
-fn waiting(message: Message, due: i64) -> Message {
+fn scheduled(message: Message, due: i64) -> Message {
     let own = [
         (properties::TIMER_OUT_MS, due.to_string()),
         (properties::REAL_TOPIC, message.topic.to_string()),
@@ -93,7 +93,7 @@ pub fn recall_handle(stored_topic: &str, properties: &str, broker_name: &str) ->
         topic: property(properties::REAL_TOPIC).filter(|it| !it.starts_with(RETRY_PREFIX))?.to_owned(),
         broker_name: broker_name.to_owned(),
         due: property(properties::TIMER_OUT_MS)?.parse().ok()?,
-        unique_key: property(properties::UNIQ_KEY).filter(|it| it.len() <= LONGEST_KEY)?.to_owned(),
+        unique_key: property(properties::UNIQ_KEY).filter(|it| it.len() <= MAX_KEY_BYTES)?.to_owned(),
     };
     Some(handle.encode())
 }
@@ -108,7 +108,7 @@ pub fn recall_message(handle: &RecallHandle, born_host: SocketAddr, store_host: 
         (properties::TIMER_DELIVER_MS, &time),
     ]);
     let message = Message { born_host, body: "0".into(), ..own_message(&handle.topic, properties, store_host, now) };
-    waiting(message, handle.due)
+    scheduled(message, handle.due)
 }
 
 /// The key by which a recall in the timer topic finds its timer. RocketMQ 5.5 names the unique key alone. So who may

@@ -1,12 +1,12 @@
 //! Decides which timers are due, and where a successor has to read on. Pure.
 //!
 //! ```text
-//! queue of the timer topic   0  1  2  3  4  5  6  7     a timer waits in each place
+//! queue of the timer topic   0  1  2  3  4  5  6  7     a timer waits at each offset
 //! delivered                  x     x  x     x
 //!                               ^                 ^
-//!                               first_open        next place to read
+//!                               first_open        next offset to read
 //! ```
-//! Timers are delivered in the order of their ranks. So two places describe all that is delivered: every timer up to
+//! Timers are delivered in the order of their ranks. So two offsets describe all that is delivered: every timer up to
 //! the rank of `delivered`, as far as its offset is below `read_to`. A successor reads from `first_open` on, and skips
 //! those.
 //!
@@ -23,17 +23,17 @@ use std::collections::BinaryHeap;
 use std::ops::Range;
 
 /// Timers in memory. They take 16 MiB.
-const MOST: Limit<usize> = Limit { usual: 1 << 20, small: 8 };
+const MAX_IN_MEMORY: Limit<usize> = Limit { usual: 1 << 20, small: 8 };
 /// RocketMQ's brokers round due times down to so many ms. So the recall of a timer may be due earlier than the timer.
 const PRECISION_MS: i64 = 1000;
 /// A timer that is due within this time is not moved, in ms.
 const SOON_MS: i64 = 60_000;
-/// Places behind a waiting timer from which on it is moved. A successor reads so many in some 100 ms. If more timers
+/// Offsets behind a scheduled timer from which on it is moved. A successor reads so many in some 100 ms. If more timers
 /// wait, it is four times their number, so that no message is copied all the time.
-const LONGEST_SPAN: Limit<i64> = Limit { usual: 10_000_000, small: 8 };
-/// A timer that was appended within this time is not moved because of its place, in ms. So no number of waiting timers
-/// makes the broker copy them without a pause.
-const SHORTEST_STAY_MS: Limit<i64> = Limit { usual: 3_600_000, small: 100 };
+const MAX_SPAN: Limit<i64> = Limit { usual: 10_000_000, small: 8 };
+/// A timer that was appended within this time is not moved because of its offset, in ms. So no number of scheduled
+/// timers makes the broker copy them without a pause.
+const MIN_STAY_MS: Limit<i64> = Limit { usual: 3_600_000, small: 100 };
 /// A store time further ahead than this comes from a wrong clock, in ms.
 const MISDATED_MS: i64 = 3_600_000;
 
@@ -50,7 +50,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Whether the timer at this place was delivered before the clock was set back.
+    /// Whether the timer at this offset was delivered before the clock was set back.
     fn was_ahead(&self, ranked: RankedOffset) -> bool {
         self.ahead.is_some_and(|(delivered, read_to)| ranked <= delivered && ranked.1 < read_to)
     }
@@ -69,16 +69,16 @@ pub(crate) enum NotRecalled {
 #[derive(Debug)]
 pub(crate) struct Schedule {
     progress: Progress,
-    /// The first place of the queue that no master has read.
+    /// The first offset of the queue that no master has read.
     next: i64,
-    /// Places that are still to be read again. What was due there up to `known` is in `near`, or delivered.
+    /// Offsets that are still to be read again. What was due there up to `known` is in `near`, or delivered.
     again: Range<i64>,
     known: RankedOffset,
     /// The same as `known` for recalls. A predecessor has read some whose timers still wait.
     known_recalls: RankedOffset,
     /// The timers that are due next, the first one on top.
     near: BinaryHeap<Reverse<RankedOffset>>,
-    /// Timers behind this place are only in the queue. `None` if all timers are in `near`.
+    /// Timers behind this offset are only in the queue. `None` if all timers are in `near`.
     horizon: Option<RankedOffset>,
     /// The first timer that is being delivered.
     under_way: Option<RankedOffset>,
@@ -121,16 +121,16 @@ impl Schedule {
 
     // ---- reading the queue
 
-    /// The first place of the queue that no master has read. `min` is the queue's first one.
+    /// The first offset of the queue that no master has read. `min` is the queue's first one.
     pub(crate) fn next(&self, min: i64) -> i64 {
         self.next.max(min)
     }
 
-    /// The places that are to be read again, for timers that are not in memory. `min` is the queue's first one.
+    /// The offsets that are to be read again, for timers that are not in memory. `min` is the queue's first one.
     pub(crate) fn again(&mut self, min: i64) -> Range<i64> {
         if let Some(horizon) = self.horizon
             && self.again.is_empty()
-            && self.near.len() < MOST.get() / 4
+            && self.near.len() < MAX_IN_MEMORY.get() / 4
         {
             (self.known, self.known_recalls) = (horizon, horizon);
             (self.again, self.horizon) = (self.progress.first_open..self.next, None);
@@ -139,7 +139,7 @@ impl Schedule {
         self.again.clone()
     }
 
-    /// Takes the timer at [`Schedule::next`], or at the first place of [`Schedule::again`].
+    /// Takes the timer at [`Schedule::next`], or at the first offset of [`Schedule::again`].
     pub(crate) fn on_entry(&mut self, ranked: RankedOffset) {
         let (rank, offset) = ranked;
         let was_read = offset < self.next;
@@ -152,20 +152,20 @@ impl Schedule {
             return;
         }
         self.near.push(Reverse(ranked));
-        if self.near.len() >= MOST.get() {
+        if self.near.len() >= MAX_IN_MEMORY.get() {
             self.forget_the_later_half();
         }
     }
 
     fn forget_the_later_half(&mut self) {
         let mut all = std::mem::take(&mut self.near).into_vec();
-        let (_, last, _) = all.select_nth_unstable_by_key(MOST.get() / 2 - 1, |it| it.0);
+        let (_, last, _) = all.select_nth_unstable_by_key(MAX_IN_MEMORY.get() / 2 - 1, |it| it.0);
         self.horizon = Some(last.0);
-        all.truncate(MOST.get() / 2);
+        all.truncate(MAX_IN_MEMORY.get() / 2);
         self.near = all.into();
     }
 
-    /// Up to this place all waiting timers are in `near`. `None` if all are there.
+    /// Up to this offset all scheduled timers are in `near`. `None` if all are there.
     fn complete_to(&self) -> Option<RankedOffset> {
         let read_before = (!self.again.is_empty()).then_some(self.known);
         read_before.into_iter().chain(self.horizon).min()
@@ -173,12 +173,12 @@ impl Schedule {
 
     // ---- delivery
 
-    /// Takes at most `most` timers that are due, in the order of delivery. Then call [`Schedule::delivered`] and
+    /// Takes at most `max` timers that are due, in the order of delivery. Then call [`Schedule::delivered`] and
     /// [`Schedule::give_back`].
-    pub(crate) fn take_due(&mut self, now: i64, most: usize) -> Vec<RankedOffset> {
+    pub(crate) fn take_due(&mut self, now: i64, max: usize) -> Vec<RankedOffset> {
         self.follow_clock(now);
         let (limit, mut due) = (self.complete_to(), Vec::new());
-        while due.len() < most
+        while due.len() < max
             && let Some(Reverse(first)) = self.near.peek().copied()
             && first.0.due() <= now
             && limit.is_none_or(|it| first <= it)
@@ -265,7 +265,7 @@ impl Schedule {
         self.progress
     }
 
-    /// Whether a successor can do without the timer at this place. It needs a recall as long as the recalled timer may
+    /// Whether a successor can do without the timer at this offset. It needs a recall as long as the recalled timer may
     /// wait, because that may have been moved behind its recall.
     pub(crate) fn is_done(&self, ranked: RankedOffset) -> bool {
         let recalls = |due| ranked.0.kind() == TimerKind::Recall && due < ranked.0.due().saturating_add(PRECISION_MS);
@@ -284,8 +284,8 @@ impl Schedule {
         self.progress.ahead = self.progress.ahead.filter(|it| it.0 > delivered);
     }
 
-    /// Whether a waiting timer has to be appended again: the log would soon lose its message, or a successor would have
-    /// to read too much. `stored` is when its message was stored, and `waiting` the number of waiting timers.
+    /// Whether a scheduled timer has to be appended again: the log would soon lose its message, or a successor would
+    /// have to read too much. `stored` is when its message was stored, and `waiting` the number of scheduled timers.
     pub(crate) fn has_to_move(
         &self,
         ranked: RankedOffset,
@@ -294,11 +294,11 @@ impl Schedule {
         reserved_ms: i64,
         waiting: u64,
     ) -> bool {
-        let longest = LONGEST_SPAN.get().max(i64::try_from(waiting).unwrap_or(i64::MAX).saturating_mul(4));
+        let max_span = MAX_SPAN.get().max(i64::try_from(waiting).unwrap_or(i64::MAX).saturating_mul(4));
         // A timer that a wrong clock has stored would not age, and would keep the whole log behind it.
         let is_misdated = stored > now.saturating_add(MISDATED_MS);
         let has_stayed = |ms: i64| stored.saturating_add(ms) <= now || is_misdated;
-        let is_far_back = self.next - ranked.1 > longest && has_stayed(SHORTEST_STAY_MS.get());
+        let is_far_back = self.next - ranked.1 > max_span && has_stayed(MIN_STAY_MS.get());
         ranked.0.due() > now.saturating_add(SOON_MS) && (has_stayed(reserved_ms) || is_far_back)
     }
 }

@@ -37,7 +37,7 @@ impl Link {
         if !self.is_read(topics) {
             (self.cursor, self.keys) = (None, keys(topics));
         }
-        let page = ask(&topics.replica, self.cursor.unwrap_or_default(), DeclareAction::Exchange(offered)).await?;
+        let page = query(&topics.replica, self.cursor.unwrap_or_default(), DeclareAction::Exchange(offered)).await?;
         let settings = topics.replica.catalog.settings();
         if self.cursor.is_none_or(|known| known.lineage != page.cursor.lineage) {
             self.owed = settings.declaration.entries().map(|entry| (entry.key.clone(), 0)).collect();
@@ -117,10 +117,10 @@ fn keys(topics: &Topics) -> Option<Arc<Keys>> {
 
 /// The controllers' cursor, as soon as it is another one than `known`, or after a while.
 pub(super) async fn next_cursor(replica: &Replica, known: DeclarationCursor) -> Result<DeclarationCursor, ChangeError> {
-    Ok(ask(replica, known, DeclareAction::Wait(WAIT)).await?.cursor)
+    Ok(query(replica, known, DeclareAction::Wait(WAIT)).await?.cursor)
 }
 
-async fn ask(
+async fn query(
     replica: &Replica,
     after: DeclarationCursor,
     action: DeclareAction,

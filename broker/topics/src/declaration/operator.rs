@@ -77,7 +77,7 @@ impl Topics {
         let Declaring::Changes(changes, _) = wanted else { return Ok(Ok(())) };
         let placed: Vec<Key> = changes.iter().filter_map(placed_topic).collect();
         self.change(changes).await?;
-        // The other sets know the queues when the operator has the answer. After a failure they soon do.
+        // The other sets know the queues when the operator has the response. After a failure they soon do.
         let _is_recorded = master.settle(&placed).await;
         Ok(Ok(()))
     }

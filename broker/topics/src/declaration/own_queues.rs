@@ -5,7 +5,7 @@ use catalog::Settings;
 use catalog::declaration::layout::{QueueEnds, Queues};
 use groups::is_reader;
 use proto::release::FINISHED_LAYOUTS_FORMAT;
-use queues::{LONGEST_DISPATCH, Replica};
+use queues::{DISPATCH_TIMEOUT, Replica};
 use std::collections::BTreeSet;
 
 pub(super) struct OwnQueues<'a> {
@@ -35,8 +35,8 @@ impl<'a> OwnQueues<'a> {
         let mut declared = names.iter().filter_map(|topic| settings.declaration.topic(topic));
         let mut is_complete = declared.any(|topic| topic.has_to_close(&replica.config.broker_name));
         if is_complete {
-            drop(topics.placing.write());
-            is_complete = replica.wait_dispatched(replica.log.end(), LONGEST_DISPATCH).await;
+            drop(topics.layouts.write());
+            is_complete = replica.wait_dispatched(replica.log.end(), DISPATCH_TIMEOUT).await;
         }
         OwnQueues { is_complete, ..OwnQueues::new(replica, settings) }
     }

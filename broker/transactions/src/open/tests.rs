@@ -10,8 +10,7 @@ fn run_script(path: &Path) {
     goldenscript::run(&mut Stage::default(), path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
 }
 
-const POLICY: CheckPolicy =
-    CheckPolicy { timeout_ms: 6_000, interval_ms: 30_000, most_checks: 2, longest_stay_ms: 200_000 };
+const POLICY: CheckPolicy = CheckPolicy { timeout_ms: 6_000, interval_ms: 30_000, max_checks: 2, max_stay_ms: 200_000 };
 
 #[derive(goldenscript::Command)]
 enum Step {
@@ -55,7 +54,7 @@ enum Step {
     Gone(i64),
     /// The transactions that are due at this time.
     Due(i64),
-    /// `asked 7 at=6000`
+    /// `checked 7 at=6000`
     Asked {
         half: i64,
         #[arg(key)]
@@ -115,7 +114,7 @@ impl goldenscript::Runner for Stage {
             Step::End(half) => format!("{:?}\n", open.claim(*half, ClaimedFor::End)),
             Step::Resume(half) => format!("{:?}\n", open.claim_given_up(*half)),
             Step::Answered(half) => {
-                open.answered(*half);
+                open.responded(*half);
                 String::new()
             }
             Step::Move { at } => {
@@ -132,7 +131,7 @@ impl goldenscript::Runner for Stage {
                 due.iter().map(|it| format!("{} {:?}, {} before\n", it.half_offset, it.step, it.checks)).collect()
             }
             Step::Asked { half, at } => {
-                open.asked(*half, &POLICY, *at);
+                open.checked(*half, &POLICY, *at);
                 String::new()
             }
             Step::Absent { half, at } => {

@@ -10,7 +10,7 @@ use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::message::Record;
 use proto::topic::TRANS_CHECK_MAX_TIME_TOPIC;
-use queues::{InternalAppendError, LogOffset, Replica, Writer};
+use queues::{AppendError, LogOffset, Replica, Writer};
 use timers::marked_copy;
 
 static GIVEN_UP: LogLimiter = LogLimiter::new();
@@ -22,18 +22,18 @@ enum Listing {
     Unlisted,
 }
 
-/// Moves the half message at this place of its queue and of the log.
+/// Moves the half message at this offset of its queue and of the log.
 pub(super) async fn move_half(
     scan: &Scan<'_>,
-    place: (i64, LogOffset),
+    half_at: (i64, LogOffset),
     why: Move,
     batch: &mut Batch,
 ) -> Result<(), ScanError> {
-    let Some(record) = read_open(scan, place, batch)? else { return Ok(()) };
+    let Some(record) = read_open(scan, half_at, batch)? else { return Ok(()) };
     // The entry in the list expires with its file, so an old one is renewed.
     let is_given_up = Record::decode(&record).is_ok_and(|half| read_half(&half).listed.is_some());
     let listing = if is_given_up && why == Move::Old { Listing::Listed } else { Listing::Unlisted };
-    replace(scan, place.0, &record, listing).await.map(drop)
+    replace(scan, half_at.0, &record, listing).await.map(drop)
 }
 
 /// Ends the checks of a transaction, until RESUME_CHECK_HALF_MESSAGE.
@@ -66,12 +66,12 @@ async fn replace(scan: &Scan<'_>, half_offset: i64, record: &[u8], listing: List
         return Ok(true);
     };
     claims.release(half_offset);
-    let InternalAppendError::Illegal(why) = error else { return Err(error.into()) };
-    // Its properties may have no room for the old place, if RocketMQ has accepted it. So the checks go on.
+    let AppendError::Illegal(why) = error else { return Err(error.into()) };
+    // Its properties may have no room for the old offset, if RocketMQ has accepted it. So the checks go on.
     let mut open = claims.open.lock();
     open.keep_in_place(half_offset);
     open.forget_checks(half_offset);
-    open.asked(half_offset, policy, wall_ms());
+    open.checked(half_offset, policy, wall_ms());
     ERRORS.log(|_| tracing::warn!(half_offset, why, "this transaction keeps its file of the log until it ends"));
     Ok(false)
 }
@@ -83,8 +83,8 @@ fn append_copy(
     original: i64,
     checks: i32,
     listing: Listing,
-) -> Result<(), InternalAppendError> {
-    let half = Record::decode(record).map_err(|error| InternalAppendError::Illegal(error.to_string()))?;
+) -> Result<(), AppendError> {
+    let half = Record::decode(record).map_err(|error| AppendError::Illegal(error.to_string()))?;
     let copy = marked_copy(replica, &half, moved(&half, original, checks))?;
     match listing {
         Listing::Listed => writer.append(&given_up(copy, wall_ms())).map(drop),

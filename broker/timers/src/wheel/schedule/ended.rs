@@ -7,11 +7,11 @@ use proto::timer::TimerKind;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Most marks in memory. They take some 50 MB. While there are so many, further recalls do not count.
-const MOST: Limit<usize> = Limit { usual: 1 << 20, small: 1 << 10 };
+/// Maximum number of marks in memory. They take some 50 MB. While there are so many, further recalls do not count.
+const MAX_IN_MEMORY: Limit<usize> = Limit { usual: 1 << 20, small: 1 << 10 };
 /// With so many marks, producers recall no more timers that are due soon, and copies are not marked. A missing mark of
-/// a copy only repeats a message. The rest is for the recalls in the queue, whose producers have their answers.
-const MOST_AT_ONCE: Limit<usize> = Limit { usual: MOST.usual / 2, small: MOST.small / 2 };
+/// a copy only repeats a message. The rest is for the recalls in the queue, whose producers have their responses.
+const MAX_EARLY_MARKS: Limit<usize> = Limit { usual: MAX_IN_MEMORY.usual / 2, small: MAX_IN_MEMORY.small / 2 };
 
 /// What a timer and its copies have in common. A producer may send a message again, to several topics, or with other
 /// content, all with the same unique key.
@@ -58,12 +58,12 @@ impl Ended {
 
     /// Whether a recall that a producer asks for now would count.
     pub(crate) fn has_room(&self) -> bool {
-        self.marks() < MOST_AT_ONCE.get()
+        self.marks() < MAX_EARLY_MARKS.get()
     }
 
     /// Whether no further recall counts.
     pub(crate) fn is_full(&self) -> bool {
-        self.marks() >= MOST.get()
+        self.marks() >= MAX_IN_MEMORY.get()
     }
 
     /// The recall was not appended.
@@ -173,7 +173,8 @@ mod tests {
     #[test]
     fn copies_leave_room_for_recalls() {
         let mut ended = Ended::default();
-        (0..MOST.get() as i64).for_each(|born| ended.copy_delivered(&TimerId { born, unique_key: "copy", ..TIMER }));
+        (0..MAX_IN_MEMORY.get() as i64)
+            .for_each(|born| ended.copy_delivered(&TimerId { born, unique_key: "copy", ..TIMER }));
         ended.recall("T+K", DUE);
         assert_eq!(ended.why(&TIMER), Some(TimerKind::Recall));
     }
@@ -181,7 +182,7 @@ mod tests {
     #[test]
     fn the_marks_have_a_limit() {
         let mut ended = Ended::default();
-        (0..2 * MOST.get() as i64).for_each(|due| ended.recall("K", due));
-        assert_eq!(ended.marks(), MOST.get());
+        (0..2 * MAX_IN_MEMORY.get() as i64).for_each(|due| ended.recall("K", due));
+        assert_eq!(ended.marks(), MAX_IN_MEMORY.get());
     }
 }

@@ -1,4 +1,4 @@
-//! What the task around a schedule does, without messages: [`Run`] has a queue whose places are numbered timers.
+//! What the task around a schedule does, without messages: [`Run`] has a queue whose offsets are numbered timers.
 
 use super::ended::{SentProperties, TimerId};
 use super::*;
@@ -24,7 +24,7 @@ fn id(unique_key: &str, due: i64) -> TimerId<'_> {
 
 #[derive(Default)]
 struct Run {
-    /// The rank and the number of the timer in each place. Recalls and copies have the number of their timer.
+    /// The rank and the number of the timer at each offset. Recalls and copies have the number of their timer.
     queue: Vec<(TimerRank, usize)>,
     timers: usize,
     schedule: Schedule,
@@ -49,7 +49,7 @@ impl Run {
         self.queue.push((TimerRank::new(due - early, TimerKind::Recall), timer));
     }
 
-    /// Reads the new places, and at most `old` of those that are to be read again. Returns whether there were such.
+    /// Reads the new offsets, and at most `old` of those that are to be read again. Returns whether there were such.
     fn read_some(&mut self, old: usize) -> bool {
         let (again, new) = (self.schedule.again(0), self.schedule.next(0)..self.queue.len() as i64);
         let has_old = !again.is_empty();
@@ -61,12 +61,12 @@ impl Run {
         while self.read_some(3) {}
     }
 
-    /// Delivers what is due, `most` timers at a time.
-    fn deliver(&mut self, most: usize) {
+    /// Delivers what is due, `max` timers at a time.
+    fn deliver(&mut self, max: usize) {
         let is_due = |schedule: &Schedule, now| schedule.next_due().is_some_and(|it| it <= now);
         self.read();
         while is_due(&self.schedule, self.now) {
-            let due = self.schedule.take_due(self.now, most);
+            let due = self.schedule.take_due(self.now, max);
             for (rank, offset) in &due {
                 let (_, timer) = self.queue[*offset as usize];
                 let key = timer.to_string();
@@ -142,7 +142,7 @@ fn more_timers_than_fit_the_memory_are_all_delivered() {
     let mut run = Run::new();
     let last: Vec<_> = (0..100).map(|at| run.send((100 - at) * TICK)).collect();
     run.read();
-    assert!(run.schedule.near.len() < MOST.get());
+    assert!(run.schedule.near.len() < MAX_IN_MEMORY.get());
     for _ in 0..100 {
         run.now += TICK;
         run.deliver(3);
@@ -198,7 +198,7 @@ fn late_timers_that_do_not_fit_the_memory_are_not_passed_either() {
     let mut run = Run::new();
     run.send(0);
     run.deliver(10);
-    let late = 2 * MOST.get();
+    let late = 2 * MAX_IN_MEMORY.get();
     (0..late).for_each(|_| _ = run.send(-TICK));
     run.read();
     let due = run.schedule.take_due(run.now, late);
@@ -292,7 +292,7 @@ fn a_producer_recalls_a_timer_until_its_delivery_begins() {
 #[test]
 fn a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new() {
     let schedule = Schedule::new(Progress { read_to: 100, ..Progress::default() });
-    let (stay, never) = (SHORTEST_STAY_MS.get(), i64::MAX);
+    let (stay, never) = (MIN_STAY_MS.get(), i64::MAX);
     for (what, due_in, at, stored_before, reserved, waiting, wanted) in [
         ("it expires", 10 * SOON_MS, 99, 500, 500, 0, true),
         ("it does not yet", 10 * SOON_MS, 99, 499, 500, 0, false),
@@ -356,8 +356,8 @@ proptest! {
                     }
                 }
                 Step::Tick(ticks) => run.now += ticks * TICK,
-                Step::Deliver(most) => {
-                    run.deliver(most);
+                Step::Deliver(max) => {
+                    run.deliver(max);
                     known = run.schedule.progress();
                 }
                 Step::Advance => run.advance(),

@@ -10,23 +10,23 @@ use std::ops::Range;
 const MAX_ENTRIES: usize = 65_536;
 
 #[derive(Debug, Default)]
-pub(crate) struct AnsweredRepeats {
+pub(crate) struct RetryResponses {
     /// By a first copy's place in the log: the connection whose retry was answered last.
-    answered: BTreeMap<LogOffset, SocketAddr>,
+    responses: BTreeMap<LogOffset, SocketAddr>,
     /// Stored sends that were not answered with a success: by beginning and connection, where each ends.
     failed: BTreeMap<(LogOffset, SocketAddr), LogOffset>,
 }
 
-impl AnsweredRepeats {
+impl RetryResponses {
     /// Whether a send from `sender` repeats `first`. A client retries until it has a success. So a connection that has
     /// got one, or still waits for the response in time, sends a new message.
-    pub(super) fn takes_for_repeat(&mut self, first: &Record<'_>, sender: SocketAddr, is_overdue: bool) -> bool {
-        let was_sent = first.born_host == sender || self.answered.insert(LogOffset::of(first), sender) == Some(sender);
-        if self.answered.len() > MAX_ENTRIES {
-            self.answered.pop_first();
+    pub(super) fn takes_for_retry(&mut self, first: &Record<'_>, sender: SocketAddr, is_overdue: bool) -> bool {
+        let was_sent = first.born_host == sender || self.responses.insert(LogOffset::of(first), sender) == Some(sender);
+        if self.responses.len() > MAX_ENTRIES {
+            self.responses.pop_first();
         }
-        let has_answer = !self.take_failure(first, sender) && was_sent;
-        !has_answer || is_overdue
+        let has_response = !self.take_failure(first, sender) && was_sent;
+        !has_response || is_overdue
     }
 
     pub(super) fn note_failure(&mut self, sender: SocketAddr, stored: Range<LogOffset>) {
