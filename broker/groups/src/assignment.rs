@@ -47,7 +47,7 @@ pub fn to_pull(
     client: &str,
 ) -> Vec<MessageQueue> {
     let queues: Vec<_> = queues.iter().cloned().collect();
-    let index = clients.iter().position(|it| it == client);
+    let index = clients.iter().position(|id| id == client);
     index.map_or_else(Vec::new, |index| strategy.allocate(&queues, clients.len(), index))
 }
 
@@ -62,17 +62,17 @@ pub fn to_pop(
 ) -> Vec<MessageQueue> {
     let shared = usize::try_from(shared).unwrap_or(0);
     if shared == 0 || shared + 1 >= clients.len() {
-        let any = queues.iter().map(|it| MessageQueue { queue_id: ANY_QUEUE, ..it.clone() });
+        let any = queues.iter().map(|queue| MessageQueue { queue_id: ANY_QUEUE, ..queue.clone() });
         return any.collect::<BTreeSet<_>>().into_iter().collect();
     }
-    let Some(index) = clients.iter().position(|it| it == client) else { return Vec::new() };
+    let Some(index) = clients.iter().position(|id| id == client) else { return Vec::new() };
     let queues: Vec<_> = queues.iter().cloned().collect();
     if clients.len() > queues.len() {
         // Each client needs a queue.
         return queues.iter().cycle().nth(index).cloned().into_iter().collect();
     }
-    let sharing = (index..=index + shared).map(|it| it % clients.len());
-    let all: BTreeSet<_> = sharing.flat_map(|it| strategy.allocate(&queues, clients.len(), it)).collect();
+    let sharing = (index..=index + shared).map(|index| index % clients.len());
+    let all: BTreeSet<_> = sharing.flat_map(|index| strategy.allocate(&queues, clients.len(), index)).collect();
     all.into_iter().collect()
 }
 
@@ -93,7 +93,7 @@ mod tests {
         let queues = (0..queues).map(queue).collect();
         let clients: BTreeSet<String> = (0..clients).map(|it| format!("c{it}")).collect();
         let text = |it: Vec<MessageQueue>| it.iter().map(|it| it.queue_id.to_string()).collect::<Vec<_>>().join(" ");
-        clients.iter().map(|it| text(of(&queues, &clients, it))).collect()
+        clients.iter().map(|client| text(of(&queues, &clients, client))).collect()
     }
 
     #[test]

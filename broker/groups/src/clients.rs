@@ -92,7 +92,7 @@ pub enum HeartbeatForm {
 /// What follows from a consumer's heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Registered {
-    /// The group, if its members have to look again at who consumes which queue.
+    /// The group, if its members have to rebalance.
     pub rebalance: Option<String>,
     /// Whether the next heartbeat has to name the subscriptions again.
     pub lacks_subscriptions: bool,
@@ -102,7 +102,8 @@ pub struct Registered {
     pub difference: Option<Difference>,
 }
 
-/// Mistakes in the deployment of consumers that users notice late: queues that nobody reads, or missing messages.
+/// Configuration errors in the deployment of consumers that users notice late: queues that nobody reads, or missing
+/// messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Conflicts {
@@ -113,20 +114,20 @@ pub struct Conflicts {
 }
 
 impl ClientTable {
-    /// Registers a producer. Ignores it if its connection is in [`MAX_GROUPS`] groups, or if the group's name is
+    /// Registers a producer. Does nothing if its connection is in [`MAX_GROUPS`] groups, or if the group's name is
     /// longer than RocketMQ's clients allow.
     pub fn register_producer(&mut self, group: &str, connection: ConnectionId, client: Client) {
         if group.len() > MAX_GROUP_BYTES {
             return;
         }
-        let known = self.producers.get(group).and_then(|it| it.get(&connection));
-        let is_known = known.is_some_and(|it| it.id == client.id);
+        let known = self.producers.get(group).and_then(|members| members.get(&connection));
+        let is_known = known.is_some_and(|known| known.id == client.id);
         if is_known || self.memberships.enter(connection, Side::Producer, group, &client.id) {
             self.producers.entry(group.to_owned()).or_default().insert(connection, client);
         }
     }
 
-    /// Registers a consumer. Ignores it if [`MAX_GROUPS`] or [`MAX_SUBSCRIBED`] is exceeded.
+    /// Registers a consumer. Does nothing if [`MAX_GROUPS`] or `MAX_SUBSCRIBED` is exceeded.
     pub fn register_consumer(
         &mut self,
         data: &ConsumerData,
@@ -136,8 +137,8 @@ impl ClientTable {
     ) -> Registered {
         let (name, id) = (&data.group_name, client.id.clone());
         let known = self.consumers.get(name);
-        let is_known = known.and_then(|it| it.id_of(connection)) == Some(&id);
-        let new = known.map_or_else(|| subscriptions::sizes(data), |it| it.new_bytes(connection, data));
+        let is_known = known.and_then(|consumers| consumers.id_of(connection)) == Some(&id);
+        let new = known.map_or_else(|| subscriptions::sizes(data), |consumers| consumers.new_bytes(connection, data));
         if !self.subscribed.has_room(new)
             || !(is_known || self.memberships.enter(connection, Side::Consumer, name, &id))
         {
@@ -146,7 +147,8 @@ impl ClientTable {
         let group = self.consumers.entry(name.clone()).or_default();
         let Registration { is_newcomer, has_resubscribed, has_new_choices, lacks_subscriptions } =
             group.register(data, connection, client, form, &self.subscribed);
-        let others = self.memberships.newest_of(&id, MAX_DOUBLES).into_iter().rev().filter(|it| *it != connection);
+        let others =
+            self.memberships.newest_of(&id, MAX_DOUBLES).into_iter().rev().filter(|other| *other != connection);
         let same_id = others.filter_map(|other| group.found_double(connection, other)).last();
         let difference = if has_new_choices { group.begins_to_differ(connection) } else { None };
         let changed = is_newcomer || has_resubscribed || same_id.is_some();
@@ -171,13 +173,19 @@ impl ClientTable {
         groups.into_iter().filter_map(|(side, group)| self.leaves(connection, side, &group)).collect()
     }
 
-    /// Removes the clients whose last heartbeat came before `before`, from [`MAX_EXPIRED`] groups at most.
+    /// Removes the clients whose last heartbeat came before `before`, from `MAX_EXPIRED` groups at most.
     pub fn expire(&mut self, before: Millis) -> BTreeSet<String> {
         let producers = self.producers.iter().flat_map(|(group, members)| {
-            members.iter().filter(|it| it.1.seen < before).map(|it| (*it.0, Side::Producer, group.clone()))
+            members
+                .iter()
+                .filter(|member| member.1.seen < before)
+                .map(|member| (*member.0, Side::Producer, group.clone()))
         });
         let consumers = self.consumers.iter().flat_map(|(group, it)| {
-            it.members.iter().filter(|it| it.1.client.seen < before).map(|it| (*it.0, Side::Consumer, group.clone()))
+            it.members
+                .iter()
+                .filter(|member| member.1.client.seen < before)
+                .map(|member| (*member.0, Side::Consumer, group.clone()))
         });
         let silent: Vec<_> = consumers.chain(producers).take(MAX_EXPIRED).collect();
         let changed = silent.into_iter().filter_map(|(connection, side, group)| self.leaves(connection, side, &group));
@@ -204,7 +212,9 @@ impl ClientTable {
             Side::Consumer => {
                 let consumers = self.consumers.get_mut(group)?;
                 let member = consumers.remove(connection).filter(|it| !it.subscriptions.is_empty());
-                if let Some(member) = member.filter(|_| !consumers.is_broadcasting()) {
+                if let Some(member) = member
+                    && !consumers.is_broadcasting()
+                {
                     self.departed.add(group, member.choices, member.client.seen, member.subscriptions);
                 }
                 self.rebalance(group)
@@ -228,7 +238,7 @@ impl ClientTable {
 
     /// The connections of a group's consumers.
     pub fn members(&self, group: &str) -> Vec<ConnectionId> {
-        self.consumers.get(group).map(|it| it.members.keys().copied().collect()).unwrap_or_default()
+        self.consumers.get(group).map(|consumers| consumers.members.keys().copied().collect()).unwrap_or_default()
     }
 
     pub fn consumers(&self, group: &str) -> Option<&Consumers> {
@@ -246,9 +256,10 @@ impl ClientTable {
         if kinds().nth(MAX_KINDS).is_some() {
             return OtherSubscriptions::Unknown;
         }
-        let own = consumers.and_then(|it| it.members.get(&connection)?.subscriptions.get(topic));
-        let others =
-            kinds().filter_map(|it| it.get(topic)).filter(|it| own.is_none_or(|own| !it.to.chooses_as(&own.to)));
+        let own = consumers.and_then(|consumers| consumers.members.get(&connection)?.subscriptions.get(topic));
+        let others = kinds()
+            .filter_map(|kind| kind.get(topic))
+            .filter(|subscribed| own.is_none_or(|own| !subscribed.to.chooses_as(&own.to)));
         OtherSubscriptions::These(others.map(|it| it.to.clone()).collect())
     }
 
@@ -261,8 +272,8 @@ impl ClientTable {
     fn departed_filters(&self, group: &str, present: &Consumers) -> BTreeMap<String, Vec<String>> {
         let mut filters = BTreeMap::<String, Vec<String>>::new();
         for (topic, departed) in self.departed.of(group).take(MAX_KINDS).flatten() {
-            let of_topic = || present.kinds().take(MAX_KINDS).filter_map(|it| it.get(topic));
-            if of_topic().next().is_some() && !of_topic().any(|it| it.to.chooses_as(&departed.to)) {
+            let of_topic = || present.kinds().take(MAX_KINDS).filter_map(|kind| kind.get(topic));
+            if of_topic().next().is_some() && !of_topic().any(|subscribed| subscribed.to.chooses_as(&departed.to)) {
                 filters.entry(topic.clone()).or_default().push(beginning(&departed.to.data.sub_string).to_owned());
             }
         }
@@ -275,7 +286,7 @@ impl ClientTable {
 
     /// Every topic that a connected group subscribes to.
     pub fn subscribed_topics(&self) -> BTreeSet<String> {
-        self.consumers.values().flat_map(|it| it.topics().into_iter().map(str::to_owned)).collect()
+        self.consumers.values().flat_map(|consumers| consumers.topics().into_iter().map(str::to_owned)).collect()
     }
 
     pub fn conflicts(&self) -> Conflicts {
@@ -298,23 +309,23 @@ impl ClientTable {
     }
 
     pub fn producer_connection(&self, group: &str) -> Option<ProducerConnection> {
-        self.producers.get(group).map(|it| ProducerConnection { connection_set: connections(it.values()) })
+        self.producers.get(group).map(|members| ProducerConnection { connection_set: connections(members.values()) })
     }
 
     /// The fewest bytes that [`Self::producer_table`] takes as JSON.
     pub fn producer_table_bytes(&self) -> usize {
         const MIN_ROW_BYTES: usize = 90;
-        self.producers.values().flat_map(BTreeMap::values).map(|it| MIN_ROW_BYTES + it.id.len()).sum()
+        self.producers.values().flat_map(BTreeMap::values).map(|client| MIN_ROW_BYTES + client.id.len()).sum()
     }
 
     /// All producers. `since_1970` is the wall clock in ms at which the monotonic clock began.
     pub fn producer_table(&self, since_1970: i64) -> ProducerTableInfo {
-        let info = |it: &Client| ProducerInfo {
-            client_id: it.id.to_string(),
-            language: it.language.to_owned(),
-            last_update_timestamp: since_1970 + it.seen as i64,
-            remote_ip: it.address.to_string(),
-            version: it.version,
+        let info = |client: &Client| ProducerInfo {
+            client_id: client.id.to_string(),
+            language: client.language.to_owned(),
+            last_update_timestamp: since_1970 + client.seen as i64,
+            remote_ip: client.address.to_string(),
+            version: client.version,
         };
         let group = |(name, members): (&String, &BTreeMap<ConnectionId, Client>)| {
             (name.clone(), members.values().map(info).collect())
@@ -337,7 +348,11 @@ impl ClientTable {
     /// The newest producer of each user in a group.
     pub fn producer_of_each_user(&self, group: &str) -> Vec<(ConnectionId, Arc<str>)> {
         let (members, mut users) = (self.producers.get(group).into_iter().flatten(), BTreeSet::new());
-        members.rev().filter(|it| users.insert(&it.1.user)).map(|(id, client)| (*id, client.user.clone())).collect()
+        members
+            .rev()
+            .filter(|member| users.insert(&member.1.user))
+            .map(|(id, client)| (*id, client.user.clone()))
+            .collect()
     }
 
     /// The connections of a client, whatever groups it is in. There may be several, as its id need not be unique and an
@@ -356,11 +371,11 @@ impl ClientTable {
 }
 
 fn connections<'a>(clients: impl Iterator<Item = &'a Client>) -> Vec<ClientConnectionInfo> {
-    let info = |it: &Client| ClientConnectionInfo {
-        client_addr: it.address.to_string(),
-        client_id: it.id.to_string(),
-        language: it.language.to_owned(),
-        version: it.version,
+    let info = |client: &Client| ClientConnectionInfo {
+        client_addr: client.address.to_string(),
+        client_id: client.id.to_string(),
+        language: client.language.to_owned(),
+        version: client.version,
     };
     clients.map(info).collect()
 }

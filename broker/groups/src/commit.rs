@@ -12,7 +12,7 @@ static BEYOND_THE_END: LogLimiter = LogLimiter::new();
 impl Groups {
     /// Stores where a group begins in a queue. A queue without messages gets an offset only while half of the table is
     /// free, because one request names all queues of a topic, and any group. False if there is none.
-    pub(super) fn commit_first(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+    pub(crate) fn commit_first(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
         let is_empty = self.replica.queues.get(topic, queue_id).bounds().is_none_or(|(min, end)| min == end);
         self.replica.catalog.edit(|progress| {
             // Another consumer of the group may have begun meanwhile. A later offset would skip its messages.
@@ -24,15 +24,15 @@ impl Groups {
 
     /// Stores how far a group has consumed a queue. An offset beyond the queue's end is lowered, because the group
     /// would skip the next messages. False if the table is full.
-    pub(super) fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+    pub(crate) fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: i64) -> bool {
+        let replica = &self.replica;
         // The consumer may have read messages elsewhere that are not dispatched here yet. A new master does not even
         // know how much of its log the last one has confirmed.
-        let inherited = self.replica.own_mastership().map_or(LogOffset::ZERO, |mastership| mastership.log_end);
-        let undispatched =
-            self.replica.log.dispatch_behind().max(inherited.bytes_since(self.replica.log.dispatched_to()));
+        let inherited = replica.own_mastership().map_or(LogOffset::ZERO, |mastership| mastership.log_end);
+        let undispatched = replica.log.dispatch_behind().max(inherited.bytes_since(replica.log.dispatched_to()));
         let coming = undispatched / MIN_SIZE as i64;
-        let (min, end) = self.replica.queues.get(topic, queue_id).local_known_bounds();
-        let kept = match self.replica.queues.get(topic, queue_id).corrected((min, end)) {
+        let (min, end) = replica.queues.get(topic, queue_id).local_known_bounds();
+        let kept = match replica.queues.get(topic, queue_id).corrected((min, end)) {
             // The queue has been numbered from 0 again since.
             first if first < end && offset > end + coming => first,
             _ => offset.min(end + coming),
@@ -45,7 +45,7 @@ impl Groups {
                 tracing::warn!(group, topic, queue_id, offset, end, suppressed, advice, "{what}");
             });
         }
-        self.replica.catalog.edit(|progress| commit_if_room(progress, group, topic, queue_id, kept))
+        replica.catalog.edit(|progress| commit_if_room(progress, group, topic, queue_id, kept))
     }
 }
 

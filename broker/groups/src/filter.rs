@@ -19,9 +19,9 @@ use evaluation::{Expression, Properties};
 use std::collections::BTreeMap;
 
 /// Bytes that an expression may have. Some thousand values fit into the list of an `IN`.
-pub const MAX_EXPRESSION_BYTES: usize = 64 << 10;
+const MAX_EXPRESSION_BYTES: usize = 64 << 10;
 /// Maximum number of bytes of memory that a compiled expression takes for each byte of its text.
-pub const COMPILED_SIZE: usize = 50;
+pub(crate) const COMPILED_SIZE: usize = 50;
 
 /// A compiled expression.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,7 +62,7 @@ impl FilterError {
 }
 
 impl SqlFilter {
-    /// Compiles an expression. It may have [`MAX_EXPRESSION_BYTES`] bytes, and a limited number of nested brackets and
+    /// Compiles an expression. It may have `MAX_EXPRESSION_BYTES` bytes, and a limited number of nested brackets and
     /// operators.
     pub fn compile(expression: &str) -> Result<SqlFilter, FilterError> {
         if expression.len() > MAX_EXPRESSION_BYTES {

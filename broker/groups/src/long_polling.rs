@@ -1,8 +1,8 @@
 //! Long polling: pulls that wait until their queue grows.
 //!
-//! A waiting pull registers under its queue, and [`drive`] wakes it when the queue has passed its offset. Dropping the
-//! [`WaitingPull`] removes the entry. Only one pull waits for each connection, group and queue. The client has given up
-//! the older ones, and each would get the same messages.
+//! A waiting pull registers under its queue, and [`LongPolling::grown`] wakes it when the queue has passed its offset.
+//! Dropping the [`WaitingPull`] removes the entry. Only one pull waits for each connection, group and queue. The client
+//! has given up the older ones, and each would get the same messages.
 //!
 //! Pulls are sorted by the offset that they wait for. So neither a new message nor a pull that ends has to visit the
 //! others.
@@ -138,7 +138,7 @@ impl LongPolling {
         }
     }
 
-    /// Responds to all waiting pulls when the broker stops. Later pulls do not wait.
+    /// Ends all waiting pulls when the broker stops. Later pulls do not wait.
     pub fn close(&self) {
         self.closed.cancel();
         self.wake_all();
@@ -169,7 +169,7 @@ impl NewestPull {
 impl Drop for NewestPull {
     fn drop(&mut self) {
         let mut table = self.table.lock();
-        if table.newest.get(&self.reader).is_some_and(|it| it.0 == self.id) {
+        if table.newest.get(&self.reader).is_some_and(|newest| newest.0 == self.id) {
             table.newest.remove(&self.reader);
         }
     }

@@ -26,9 +26,10 @@ impl OtherMembers {
         }
     }
 
-    pub(super) fn whatever_it_reads(groups: &Groups, connection: ConnectionId, group: &str, topic: &str) -> Self {
-        let did_differ = groups.replica.catalog.settings().groups.get(group).is_some_and(|it| it.filters_differ);
-        let may_be_unheard = did_differ && !knows_all_members(&groups.replica);
+    pub(crate) fn whatever_it_reads(groups: &Groups, connection: ConnectionId, group: &str, topic: &str) -> Self {
+        let replica = &groups.replica;
+        let did_differ = replica.catalog.settings().groups.get(group).is_some_and(|it| it.filters_differ);
+        let may_be_unheard = did_differ && !knows_all_members(replica);
         let others = {
             let clients = groups.clients.lock();
             match may_be_unheard && !clients.has_seen_difference(group) {
@@ -36,16 +37,13 @@ impl OtherMembers {
                 false => clients.other_subscriptions(connection, group, topic),
             }
         };
-        if !did_differ
-            && groups.replica.is_master()
-            && !matches!(&others, OtherSubscriptions::These(it) if it.is_empty())
-        {
+        if !did_differ && replica.is_master() && !matches!(&others, OtherSubscriptions::These(it) if it.is_empty()) {
             groups.filters_differ.notify_one();
         }
         // Expressions are compiled without the lock. A member whose expression is refused gets no message.
         OtherMembers(match others {
             OtherSubscriptions::These(subscriptions) => {
-                subscriptions.iter().filter_map(|it| ReadFilter::of(it)).collect()
+                subscriptions.iter().filter_map(|subscription| ReadFilter::of(subscription)).collect()
             }
             OtherSubscriptions::Unknown => vec![ReadFilter::Tags(TagFilter::All)],
         })
@@ -72,7 +70,7 @@ impl OtherMembers {
 pub fn knows_all_members(replica: &Replica) -> bool {
     /// Clients send one every 30 s.
     const HEARD_WITHIN_MS: i64 = 60_000;
-    replica.mastership().is_some_and(|it| wall_ms() >= it.began_ms + HEARD_WITHIN_MS)
+    replica.mastership().is_some_and(|mastership| wall_ms() >= mastership.began_ms + HEARD_WITHIN_MS)
 }
 
 /// Wants what any member wants.
@@ -92,6 +90,6 @@ impl MessageFilter for Anybody<'_> {
 }
 
 fn wants(filter: &ReadFilter, record: &[u8], examined: &mut usize) -> bool {
-    let tags = Record::decode(record).ok().and_then(|it| properties::get(it.properties, properties::TAGS));
+    let tags = Record::decode(record).ok().and_then(|record| properties::get(record.properties, properties::TAGS));
     filter.wants_tags(properties::tags_code(tags)) && filter.wants_record(record, examined)
 }

@@ -13,7 +13,7 @@ pub(crate) fn is_cold(distance_from_end: i64) -> bool {
     distance_from_end > (total() / 100 * IN_MEMORY_PERCENT) as i64
 }
 
-pub(super) fn physical_offset(record: &[u8]) -> Option<LogOffset> {
+pub(crate) fn physical_offset(record: &[u8]) -> Option<LogOffset> {
     record.get(AT_PHYSICAL_OFFSET..)?.first_chunk().map(|bytes| LogOffset::new(i64::from_be_bytes(*bytes)))
 }
 
@@ -33,6 +33,6 @@ pub(crate) fn warm_beginning(log: &Log, queue: Queue<'_>) -> Option<i64> {
         return Some(min);
     }
     let first = queue.local_next(min);
-    let at = first.messages.first().and_then(|it| physical_offset(it));
+    let at = first.messages.first().and_then(|record| physical_offset(record));
     at.is_none_or(|at| !is_cold(log.end().bytes_since(at))).then_some(min)
 }

@@ -1,11 +1,11 @@
-//! Reads messages from one queue, with long polling. Begin with [`pull`].
+//! Reads messages from one queue, with long polling. Begin with [`Groups::pull`].
 //!
 //! Every replica serves confirmed messages (S3), because a client's route may be old. With `slaveReadEnable` clients
 //! are even sent to slaves.
 
 mod check;
 pub(crate) mod decision;
-pub(crate) mod replica_choice;
+mod replica_choice;
 
 use crate::caller::Caller;
 use crate::clients::subscriptions::Subscription;
@@ -46,7 +46,7 @@ const MAX_HEARTBEATS: usize = 10;
 /// See [`PullWait::Briefly`].
 const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// Reads in a row that may find only unwanted messages. Then the consumer hears how far the pull has come. If its
-/// connection broke before that, the next pull would begin at the same place.
+/// connection broke before that, the next pull would begin at the same offset.
 const MAX_FILTERED_READS: usize = 64;
 /// Bytes of messages for a connection that leaves too much unread. With its header, such a response is so small
 /// that it is always sent.
@@ -70,7 +70,7 @@ pub struct PullRequest {
     /// How long the pull may wait for a message.
     pub wait_ms: Option<i64>,
     pub expression_type: Option<String>,
-    /// Without one, the subscription in the consumer's heartbeats counts.
+    /// Without an expression, the subscription in the consumer's heartbeats counts.
     pub expression: Option<String>,
     pub subscription_version: i64,
 }
@@ -117,7 +117,7 @@ pub enum PullCause {
 
 /// The result of one read of the queue.
 enum ReadAttempt {
-    Eventual(Pulled),
+    Ready(Pulled),
     /// There is no memory for the messages, because peers leave too much unread. The response does not have them.
     Postponed(Pulled),
     /// The queue has nothing for the consumer yet. Read again from `next`.
@@ -140,7 +140,7 @@ impl ReadAttempt {
     /// The response to a pull that does not wait for messages.
     fn at_once(self) -> Result<Pulled, OperationError> {
         match self {
-            ReadAttempt::Eventual(response) | ReadAttempt::Nothing { response, .. } => Ok(response),
+            ReadAttempt::Ready(response) | ReadAttempt::Nothing { response, .. } => Ok(response),
             ReadAttempt::Postponed(_) => Err(OperationError::Busy(NO_MEMORY.into())),
         }
     }
@@ -183,9 +183,10 @@ fn after_heartbeat(groups: &Arc<Groups>, caller: &Arc<dyn Caller>, request: Pull
             if let Err(refused) = in_time {
                 // The consumer would also drop what other members want.
                 let others = OtherMembers::whatever_it_reads(&groups, caller.id(), &request.group, &request.topic);
-                let for_all = without_tags(&request, &refused).filter(|_| !others.differ());
-                let Some(for_all) = for_all else { return Err(refused) };
-                request = for_all;
+                match without_tags(&request, &refused) {
+                    Some(for_all) if !others.differ() => request = for_all,
+                    _ => return Err(refused),
+                }
             }
             heartbeats += 1;
         }
@@ -247,7 +248,7 @@ impl Pull {
             return self.read_once(groups);
         }
         let (next, response) = match self.try_read(groups, request.offset) {
-            ReadAttempt::Eventual(response) => return Ok(Eventual::Ready(response)),
+            ReadAttempt::Ready(response) => return Ok(Eventual::Ready(response)),
             ReadAttempt::Postponed(response) => (request.offset, response),
             ReadAttempt::Nothing { next, response, .. } => (next, response),
         };
@@ -280,7 +281,7 @@ impl Pull {
         })
     }
 
-    /// Tools take a response without messages for the end of the queue, so this one is refused if its pack stays away.
+    /// Tools take a response without messages for the end of the queue, so this pull is refused if its pack stays away.
     async fn read_after_block(self, groups: Arc<Groups>) -> Result<Pulled, OperationError> {
         let PullRequest { queue_id, offset, .. } = self.request;
         let queue = groups.replica.queues.get(&self.topic, queue_id);
@@ -323,8 +324,8 @@ impl Pull {
                     (recheck_at, lacks_memory) = (deadline, true);
                     response
                 }
-                ReadAttempt::Eventual(response) if response.outcome != PullOutcome::Retry => return response,
-                ReadAttempt::Eventual(filtered) => {
+                ReadAttempt::Ready(response) if response.outcome != PullOutcome::Retry => return response,
+                ReadAttempt::Ready(filtered) => {
                     let next = filtered.next_offset;
                     filtered_reads += 1;
                     if next > offset && filtered_reads == MAX_FILTERED_READS {
@@ -367,8 +368,8 @@ impl Pull {
         let Some(own) = &self.subscription else { return false };
         let clients = groups.clients.lock();
         let consumers = clients.consumers(&self.request.group);
-        let present = consumers.and_then(|it| it.subscription(self.caller.id(), &self.topic));
-        present.is_some_and(|it| !Arc::ptr_eq(&it.to, own))
+        let present = consumers.and_then(|consumers| consumers.subscription(self.caller.id(), &self.topic));
+        present.is_some_and(|present| !Arc::ptr_eq(&present.to, own))
     }
 
     /// Ends when there is memory for a response.
@@ -419,7 +420,7 @@ impl Pull {
     fn try_read(&self, groups: &Groups, offset: i64) -> ReadAttempt {
         let replica = &groups.replica;
         if let Some(moved) = self.moved(groups, offset) {
-            return ReadAttempt::Eventual(moved);
+            return ReadAttempt::Ready(moved);
         }
         let max_messages =
             (self.request.max_messages.max(1) as usize).min(replica.live().max_transfer_count_on_message_in_memory);
@@ -475,10 +476,15 @@ impl Pull {
         let settings = replica.catalog.settings();
         let barrier = settings.declaration.barrier(topic, set, *queue_id, group)?;
         let is_followed = replica.catalog.has_offsets(group, topic)
-            || settings.declaration.group(group).is_some_and(|it| it.reads_elsewhere_since(set, topic).is_some())
+            || settings.declaration.group(group).is_some_and(|entry| entry.reads_elsewhere_since(set, topic).is_some())
             || replica.catalog.read(|progress| progress.locks().is_group_locked(monotonic_ms(), group));
-        let is_exempt =
-            || groups.clients.lock().consumers(group).is_some_and(|it| it.is_broadcasting() || it.pulls_actively());
+        let is_exempt = || {
+            groups
+                .clients
+                .lock()
+                .consumers(group)
+                .is_some_and(|consumers| consumers.is_broadcasting() || consumers.pulls_actively())
+        };
         (is_followed && is_reader(replica, &settings, group) && !is_exempt()).then_some(barrier)
     }
 
@@ -517,7 +523,7 @@ impl Pull {
             groups.reads.pulled(reader, offset..next, &found.offsets, self.caller.client());
         }
         match wait {
-            PullWait::No => ReadAttempt::Eventual(response),
+            PullWait::No => ReadAttempt::Ready(response),
             PullWait::AsAsked | PullWait::Briefly => ReadAttempt::Nothing { next, response, wait },
         }
     }
@@ -539,8 +545,8 @@ impl Pull {
         if !replica.live().slave_read_enable || is_beyond || (master_may_have(found.status) && !is_masters_fault) {
             return MASTER_ID;
         }
-        let last = found.messages.last().and_then(|it| page_cache::physical_offset(it));
-        let cold = last.is_some_and(|it| page_cache::is_cold(replica.log.end().bytes_since(it)));
+        let last = found.messages.last().and_then(|record| page_cache::physical_offset(record));
+        let cold = last.is_some_and(|last| page_cache::is_cold(replica.log.end().bytes_since(last)));
         view.suggest(&replica_choice::NextRead {
             group: &self.group,
             topic: &self.topic,

@@ -64,12 +64,16 @@ impl MessageFilter for ReadFilter {
         match self {
             ReadFilter::Tags(_) => true,
             ReadFilter::Sql(filter) => wants(filter, text(record), examined),
-            ReadFilter::Own(expression) => expression.compiled().is_ok_and(|it| wants(&it, text(record), examined)),
+            ReadFilter::Own(expression) => {
+                expression.compiled().is_ok_and(|filter| wants(&filter, text(record), examined))
+            }
             ReadFilter::Retries(expression_of) => {
                 let text = text(record);
                 let filter = properties::get(text, properties::RETRY_TOPIC).and_then(expression_of);
                 // An expression that cannot be compiled is reported by pulls of its own topic.
-                filter.and_then(|it| it.compiled().ok()).is_none_or(|it| wants(&it, text, examined))
+                filter
+                    .and_then(|expression| expression.compiled().ok())
+                    .is_none_or(|filter| wants(&filter, text, examined))
             }
         }
     }

@@ -116,12 +116,14 @@ impl RecentReads {
     /// The reads of one message with their times, the oldest first. Before `stored_ms` another message was there.
     pub fn of(&self, reader: Reader<'_>, offset: i64, stored_ms: i64) -> Vec<(i64, Read)> {
         let pair = reader.pair();
-        let has_it = |it: &&Entry| {
-            (it.pair, it.queue_id) == (pair, reader.queue_id) && it.offsets.contains(&offset) && it.at_ms >= stored_ms
+        let has_it = |entry: &&Entry| {
+            (entry.pair, entry.queue_id) == (pair, reader.queue_id)
+                && entry.offsets.contains(&offset)
+                && entry.at_ms >= stored_ms
         };
-        let read = |it: &Entry| match &it.delivered {
-            Some(delivered) if !delivered.contains(&offset) => (it.at_ms, Read::Filtered),
-            _ => (it.at_ms, it.what),
+        let read = |entry: &Entry| match &entry.delivered {
+            Some(delivered) if !delivered.contains(&offset) => (entry.at_ms, Read::Filtered),
+            _ => (entry.at_ms, entry.what),
         };
         self.ring(pair).lock().iter().filter(has_it).map(read).collect()
     }

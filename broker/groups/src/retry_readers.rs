@@ -7,7 +7,7 @@ use proto::topic::RETRY_PREFIX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A request counts for so long. One that waits reads again every five seconds.
+/// A request counts for so long. A request that waits reads again every five seconds.
 const REMEMBERED_MS: Millis = 7_000;
 
 /// When each group has last asked. Only groups and topics that exist get here.
@@ -50,9 +50,9 @@ impl RetryReaders {
             last_reads.popped.retain(|_, at| is_recent(at));
             last_reads.pulled.is_some() || !last_reads.popped.is_empty()
         });
-        let reading = |it: &LastReads| Reading {
-            pulls_retries: it.pulled.is_some(),
-            popped: it.popped.keys().cloned().collect(),
+        let reading = |reads: &LastReads| Reading {
+            pulls_retries: reads.pulled.is_some(),
+            popped: reads.popped.keys().cloned().collect(),
         };
         groups.iter().map(|(group, last_reads)| (group.clone(), reading(last_reads))).collect()
     }

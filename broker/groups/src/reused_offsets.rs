@@ -28,13 +28,13 @@ pub(crate) struct Forks {
 
 struct Fork {
     offset: i64,
-    /// The groups that have pulled at or below it. Each member of a broadcasting group counts alone.
+    /// The groups that have pulled at or below the fork. Each member of a broadcasting group counts alone.
     rejoined: BTreeSet<(String, Option<ConnectionId>)>,
 }
 
 impl Groups {
     /// Where a consumer has to go on that wants to pull at `at.offset`. `None` if it may.
-    pub(super) fn fork_before_pull(&self, at: Commit<'_>, connection: ConnectionId) -> Option<i64> {
+    pub(crate) fn fork_before_pull(&self, at: Commit<'_>, connection: ConnectionId) -> Option<i64> {
         let start = self.replica.fork_position()?;
         let broadcasts = self.clients.lock().consumers(at.group).is_some_and(|group| group.is_broadcasting());
         self.with_fork(start, at, broadcasts, |fork| {
@@ -48,7 +48,7 @@ impl Groups {
     }
 
     /// The offset that a group may commit. What it has read beyond the fork may be lost messages.
-    pub(super) fn commit_before_fork(&self, at: Commit<'_>) -> i64 {
+    pub(crate) fn commit_before_fork(&self, at: Commit<'_>) -> i64 {
         let limit = |fork: &mut Fork| (!fork.rejoined.contains(&(at.group.to_owned(), None))).then_some(fork.offset);
         let limit = self.replica.fork_position().and_then(|start| self.with_fork(start, at, false, limit));
         limit.map_or(at.offset, |limit| at.offset.min(limit))
@@ -71,7 +71,7 @@ impl Groups {
         }
         let (queue, stored) =
             (self.replica.queues.get(topic, queue_id), self.replica.catalog.offset(group, topic, queue_id));
-        let stored = stored.filter(|_| !broadcasts);
+        let stored = if broadcasts { None } else { stored };
         let seeks = self.clients.lock().consumers(group).is_some_and(|it| it.pulls_actively());
         let mut forks = self.forks.lock();
         if forks.start != start {
@@ -87,6 +87,9 @@ impl Groups {
         let is_in_doubt = stored.map_or_else(is_recent, |stored| stored <= fork.offset && (!seeks || is_recent()));
         let limit = is_in_doubt.then(|| decide(fork))??;
         // An earlier election may have a lower fork, which the stored offset is not beyond.
-        Some(stored.filter(|_| offset > limit).map_or(limit, |stored| stored.min(limit)))
+        Some(match stored {
+            Some(stored) if offset > limit => stored.min(limit),
+            _ => limit,
+        })
     }
 }

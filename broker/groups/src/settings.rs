@@ -47,8 +47,8 @@ pub fn check_bound(catalog: &Catalog, topic: &str, group: &str) -> Result<(), Op
         let remark = format!("the topic [{topic}] message type not match: it has no lite topics");
         return Err(OperationError::InvalidArgument(remark));
     }
-    let bound_to = settings.groups.get(group).and_then(|it| it.attributes.get(BOUND_TO));
-    if bound_to.is_none_or(|it| it != topic) {
+    let bound_to = settings.groups.get(group).and_then(|group| group.attributes.get(BOUND_TO));
+    if bound_to.is_none_or(|bound_to| bound_to != topic) {
         let remark = format!("subscription bind topic not match, {group}: set its attribute {BOUND_TO}={topic}");
         return Err(OperationError::InvalidArgument(remark));
     }

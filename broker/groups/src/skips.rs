@@ -22,23 +22,26 @@ impl Groups {
     /// Accounts for the messages at `offsets`, which the group will never get. Call this before its offset moves: what
     /// it has committed is consumed, and does not count.
     pub fn skip(&self, queue: &GroupQueue, offsets: Range<i64>, reason: SkipReason) {
+        let replica = &self.replica;
         let GroupQueue { topic, group, queue_id } = queue;
-        let from =
-            self.replica.catalog.offset(group, topic, *queue_id).map_or(offsets.start, |it| it.max(offsets.start));
+        let from = replica
+            .catalog
+            .offset(group, topic, *queue_id)
+            .map_or(offsets.start, |committed| committed.max(offsets.start));
         let count = offsets.end - from;
         if count <= 0 || is_system_group(group) {
             return;
         }
         self.reads.skipped(Reader { group, topic, queue_id: *queue_id }, from..offsets.end, reason);
         if self.keeps_skips() {
-            self.replica.catalog.edit(|progress| {
+            replica.catalog.edit(|progress| {
                 if progress.offsets().has_room(group, topic, *queue_id) {
                     progress.skip(group, topic, *queue_id, from..offsets.end, reason);
                 }
             });
         }
-        self.replica.statistics.flows.lock().forget(group, topic);
-        self.replica.metrics.skipped(reason).inc_by(count as u64);
+        replica.statistics.flows.lock().forget(group, topic);
+        replica.metrics.skipped(reason).inc_by(count as u64);
         let (group, topic, why) = (&**group, &**topic, reason.name());
         if reason.is_asked_for() {
             return ASKED_FOR.log(|suppressed| {
@@ -64,8 +67,8 @@ impl Groups {
 
     /// Slaves with fixed roles get whole tables, and leave out what they do not know.
     fn keeps_skips(&self) -> bool {
-        self.replica.is_master()
-            && (!self.replica.config.has_controllers() || self.replica.format_version() >= SKIPS_FORMAT)
+        let replica = &self.replica;
+        replica.is_master() && (!replica.config.has_controllers() || replica.format_version() >= SKIPS_FORMAT)
     }
 
     /// [`Groups::skip`] for messages that the store does not have.

@@ -12,22 +12,23 @@ use queues::Replica;
 use std::sync::Arc;
 
 /// A topic that a group may pop.
-pub(super) struct PoppedTopic {
-    pub(super) topic: Arc<str>,
-    pub(super) group: Arc<str>,
-    pub(super) queues: i32,
+pub(crate) struct PoppedTopic {
+    pub(crate) topic: Arc<str>,
+    pub(crate) group: Arc<str>,
+    pub(crate) queues: i32,
     /// The percentage of pops that keep to priorities. `None` if the topic has none.
-    pub(super) priority_factor: Option<i32>,
+    pub(crate) priority_factor: Option<i32>,
 }
 
-/// Whether a pop or a receipt names a light queue. It is popped in order, so that a message comes again from its own
-/// place. The MQTT gateway would acknowledge a copy in a retry topic under the queue's name, and end another message.
-pub(super) fn is_light_queue(catalog: &Catalog, config: &Config, topic: &str) -> bool {
+/// Whether a pop or a receipt names a light queue. Such a queue is popped in order, so that a message comes again from
+/// its own offset. The MQTT gateway would acknowledge a copy in a retry topic under the queue's name, and end another
+/// message.
+pub(crate) fn is_light_queue(catalog: &Catalog, config: &Config, topic: &str) -> bool {
     config.serves_light_queues() && light_queue::is_name(topic) && catalog.settings().topics.get(topic).is_none()
 }
 
 /// Makes the checks that all requests about pops have in common.
-pub(super) fn check(replica: &Replica, topic: &str, group: &str, queue_id: i32) -> Result<PoppedTopic, OperationError> {
+pub(crate) fn check(replica: &Replica, topic: &str, group: &str, queue_id: i32) -> Result<PoppedTopic, OperationError> {
     let forbidden = |remark: String| OperationError::Forbidden(remark);
     if !perm::is_readable(replica.live().broker_permission) {
         return Err(forbidden(format!("the broker[{}] pop message is forbidden", replica.address)));
@@ -65,7 +66,7 @@ pub fn check_set(replica: &Replica, named: &str) -> Result<(), OperationError> {
 }
 
 /// The filter of a pop, which contains its expression. As in RocketMQ, SQL92 needs no `enablePropertyFilter` here.
-pub(super) fn filter(expression_type: Option<&str>, expression: Option<&str>) -> Result<ReadFilter, OperationError> {
+pub(crate) fn filter(expression_type: Option<&str>, expression: Option<&str>) -> Result<ReadFilter, OperationError> {
     let failed =
         |why: String| OperationError::BadExpression(format!("parse the consumer's subscription failed: {why}"));
     let expression = expression.unwrap_or_default();
@@ -74,7 +75,7 @@ pub(super) fn filter(expression_type: Option<&str>, expression: Option<&str>) ->
         it if is_tag(it) => {
             TagFilter::parse(expression).map(ReadFilter::Tags).ok_or_else(|| failed(format!("`{expression}`")))
         }
-        Some(SQL92) => ReadFilter::own(expression).map_err(|it| failed(it.to_string())),
+        Some(SQL92) => ReadFilter::own(expression).map_err(|error| failed(error.to_string())),
         _ => Err(failed("the expression's type is neither TAG nor SQL92".to_owned())),
     }
 }

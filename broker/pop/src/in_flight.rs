@@ -22,7 +22,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 static FULL: LogLimiter = LogLimiter::new();
 
 impl Pops {
-    /// From now on this master serves pops.
+    /// Loads what was in flight under the last master. From now on this master serves pops.
     pub fn load(&self, mastership: &Arc<Mastership>) {
         let Some(master) = self.master.get().filter(|master| Arc::ptr_eq(&master.mastership, mastership)) else {
             return;
@@ -49,6 +49,7 @@ impl Pops {
         self.master.get()?.state.load_full()
     }
 
+    /// Whether this replica serves pops.
     pub fn is_loaded(&self) -> bool {
         self.state().is_some()
     }
@@ -75,7 +76,7 @@ impl Pops {
     /// Messages of a queue that a group has popped and not acknowledged.
     pub fn in_flight_in(&self, group: &str, topic: &str, queue_id: i32) -> usize {
         let name = GroupQueue { topic: topic.into(), group: group.into(), queue_id };
-        self.state().map_or(0, |it| it.table.lock().in_flight_in(&name))
+        self.state().map_or(0, |state| state.table.lock().in_flight_in(&name))
     }
 
     /// Messages in flight of each topic and group.
@@ -117,18 +118,44 @@ impl Pops {
 
     /// Messages that a pop of this queue would still read.
     pub(crate) fn unpopped(&self, name: &GroupQueue, order: &PopOrder) -> i64 {
-        let Some((min, end)) = self.replica.queues.get(&name.topic, name.queue_id).bounds() else { return 0 };
+        let replica = &self.replica;
+        let Some((min, end)) = replica.queues.get(&name.topic, name.queue_id).bounds() else { return 0 };
         let next = match self.state() {
             Some(state) => {
-                state.with_offset(&self.replica.catalog, name, |table, committed| table.next(name, order).or(committed))
+                state.with_offset(&replica.catalog, name, |table, committed| table.next(name, order).or(committed))
             }
-            None => self.replica.catalog.offset(&name.group, &name.topic, name.queue_id),
+            None => replica.catalog.offset(&name.group, &name.topic, name.queue_id),
         };
         (end - next.unwrap_or(min).max(min)).max(0)
     }
+
+    /// See [`PopTable::sweep`].
+    pub(crate) async fn sweep_regularly(&self, stop: CancellationToken) {
+        let replica = &self.replica;
+        while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
+            let Some(state) = self.state() else { continue };
+            let queues = state.table.lock().queues();
+            for part in queues.chunks(1_000) {
+                for name in part {
+                    let first = replica.queues.get(&name.topic, name.queue_id).bounds().map_or(0, |it| it.0);
+                    let expired = state.with_offset(&replica.catalog, name, |table, committed| {
+                        let before = table.in_flight_in(name);
+                        table.sweep(name, committed, first);
+                        committed.map(|from| from..from + (before - table.in_flight_in(name)) as i64)
+                    });
+                    // Only their number is known, and that they begin at the group's offset.
+                    if let Some(Range { start, end }) = expired {
+                        self.groups
+                            .skip_gaps(name, &replica.queues.get(&name.topic, name.queue_id).gaps_before(start, end));
+                    }
+                }
+                tokio::task::yield_now().await;
+            }
+        }
+    }
 }
 
-/// Its progress is in the table of pops, which [`Pops::load`] loads.
+/// The task that redelivers. Its progress is in the table of pops, which [`Pops::load`] loads.
 #[derive(Default)]
 pub(crate) struct Redelivery;
 
@@ -145,33 +172,5 @@ impl Delivery for Redelivery {
 
     async fn woken(pops: &Pops) {
         pops.held.earlier.notified().await;
-    }
-}
-
-impl Pops {
-    /// See [`PopTable::sweep`].
-    pub(crate) async fn sweep_regularly(&self, stop: CancellationToken) {
-        while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
-            let Some(state) = self.state() else { continue };
-            let queues = state.table.lock().queues();
-            for part in queues.chunks(1_000) {
-                for name in part {
-                    let first = self.replica.queues.get(&name.topic, name.queue_id).bounds().map_or(0, |it| it.0);
-                    let expired = state.with_offset(&self.replica.catalog, name, |table, committed| {
-                        let before = table.in_flight_in(name);
-                        table.sweep(name, committed, first);
-                        committed.map(|from| from..from + (before - table.in_flight_in(name)) as i64)
-                    });
-                    // Only their number is known, and that they begin at the group's offset.
-                    if let Some(Range { start, end }) = expired {
-                        self.groups.skip_gaps(
-                            name,
-                            &self.replica.queues.get(&name.topic, name.queue_id).gaps_before(start, end),
-                        );
-                    }
-                }
-                tokio::task::yield_now().await;
-            }
-        }
     }
 }

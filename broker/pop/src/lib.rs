@@ -74,6 +74,7 @@ pub struct Pops {
     redeliveries: Mutex<CopyBudget>,
 }
 
+/// The pops of one mastership.
 struct Master {
     mastership: Arc<Mastership>,
     /// `None` until the queues have caught up with the log.

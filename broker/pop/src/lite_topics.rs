@@ -28,7 +28,7 @@ pub struct LiteClient {
 
 impl LiteClient {
     /// What a pop of this client waits for. No topic has such a name.
-    pub fn awaited(&self) -> GroupQueue {
+    pub(crate) fn awaited(&self) -> GroupQueue {
         let topic = format!("{}@{}", self.topic, self.id).into();
         GroupQueue { topic, group: self.group.clone(), queue_id: ANY_QUEUE }
     }
@@ -82,7 +82,7 @@ impl LiteSubscriptions {
         for queue in &removed {
             self.readers.remove(&(queue.clone(), client.clone()));
         }
-        self.readers.extend(queues.difference(&before).map(|it| (it.clone(), client.clone())));
+        self.readers.extend(queues.difference(&before).map(|queue| (queue.clone(), client.clone())));
         if queues.is_empty() {
             self.clients.remove(&client);
         } else {
@@ -94,7 +94,7 @@ impl LiteSubscriptions {
     /// The clients that read a queue, in all groups.
     pub fn readers(&self, queue: &Arc<str>) -> impl Iterator<Item = &LiteClient> {
         let from_first = self.readers.range((queue.clone(), LiteClient::default())..);
-        from_first.take_while(move |it| it.0 == *queue).map(|it| &it.1)
+        from_first.take_while(move |reader| reader.0 == *queue).map(|it| &it.1)
     }
 
     /// The other clients of the group that read any of these queues.
@@ -105,13 +105,13 @@ impl LiteSubscriptions {
         queues: &BTreeSet<Arc<str>>,
     ) -> Vec<(Arc<str>, LiteClient)> {
         self.expire(now);
-        let readers = queues.iter().flat_map(|queue| self.readers(queue).map(move |it| (queue, it)));
+        let readers = queues.iter().flat_map(|queue| self.readers(queue).map(move |reader| (queue, reader)));
         let rivals = readers.filter(|(_, it)| it.group == client.group && it.id != client.id);
         rivals.map(|(queue, it)| (queue.clone(), it.clone())).collect()
     }
 
     /// Takes a queue from a client.
-    pub fn evict(&mut self, queue: &Arc<str>, client: &LiteClient) {
+    pub(crate) fn evict(&mut self, queue: &Arc<str>, client: &LiteClient) {
         self.readers.remove(&(queue.clone(), client.clone()));
         let Some(subscribed) = self.clients.get_mut(client) else { return };
         subscribed.queues.remove(queue);
@@ -129,7 +129,7 @@ impl LiteSubscriptions {
         self.readers.len()
     }
 
-    /// The light queues that a client reads. The question shows that the client is alive.
+    /// The light queues that a client reads. The query shows that the client is alive.
     pub fn queues(&mut self, now: Millis, client: &LiteClient) -> Vec<Arc<str>> {
         let Some(subscribed) = self.clients.get_mut(client) else { return Vec::new() };
         subscribed.renewed = now;
@@ -139,7 +139,7 @@ impl LiteSubscriptions {
     /// The light queues that any client reads.
     pub(crate) fn all_queues(&mut self, now: Millis) -> BTreeSet<Arc<str>> {
         self.expire(now);
-        self.clients.values().flat_map(|it| it.queues.iter().cloned()).collect()
+        self.clients.values().flat_map(|client| client.queues.iter().cloned()).collect()
     }
 
     /// Forgets silent clients.
@@ -162,7 +162,7 @@ mod tests {
     }
 
     fn add(names: &[&str]) -> impl FnOnce(&mut BTreeSet<Arc<str>>) {
-        move |queues: &mut BTreeSet<Arc<str>>| queues.extend(names.iter().map(|it| Arc::<str>::from(*it)))
+        move |queues: &mut BTreeSet<Arc<str>>| queues.extend(names.iter().map(|name| Arc::<str>::from(*name)))
     }
 
     #[test]

@@ -6,7 +6,7 @@ use proto::properties::{self, MAX_BYTES};
 use std::net::SocketAddr;
 
 /// The copy of a message whose invisible time is over. It counts as one more attempt.
-pub(super) fn retried(
+pub(crate) fn retried(
     record: &Record<'_>,
     due: &DueMessage,
     retry_topic: String,

@@ -26,12 +26,12 @@ const MAX_ATTEMPT_ID_BYTES: usize = 64;
 pub(crate) enum PopOrder {
     #[default]
     Any,
-    /// Not before all earlier ones are acknowledged. A repeated attempt gets the same messages again at once.
+    /// Not before all earlier ones are acknowledged. A retried attempt gets the same messages again at once.
     InOrder { attempt_id: Option<String> },
 }
 
 impl PopOrder {
-    /// The same order, for a read that repeats no earlier one.
+    /// The same order, for a read that retries no earlier pop.
     pub(crate) fn as_new_attempt(&self) -> PopOrder {
         match self {
             PopOrder::Any => PopOrder::Any,
@@ -109,7 +109,8 @@ impl PopQueue {
     /// What a successor needs beside the committed offset, or `None`. If the caller `has_earlier` changes, this names
     /// only the messages that were touched since the last call.
     pub(crate) fn take_change(&mut self, has_earlier: bool) -> Option<PopChange> {
-        let touched = self.in_flight.take_touched().filter(|_| has_earlier);
+        let touched = self.in_flight.take_touched();
+        let touched = if has_earlier { touched } else { None };
         if self.in_flight.is_empty() {
             return None;
         }
@@ -314,7 +315,7 @@ impl PopQueue {
 fn short(order: &PopOrder) -> PopOrder {
     match order {
         PopOrder::InOrder { attempt_id } => {
-            PopOrder::InOrder { attempt_id: attempt_id.clone().filter(|it| it.len() <= MAX_ATTEMPT_ID_BYTES) }
+            PopOrder::InOrder { attempt_id: attempt_id.clone().filter(|id| id.len() <= MAX_ATTEMPT_ID_BYTES) }
         }
         PopOrder::Any => PopOrder::Any,
     }

@@ -23,7 +23,7 @@ use std::time::Duration;
 const MAX_IN_BATCH: usize = 100_000;
 /// Messages that are acknowledged under one lock. All other pops wait meanwhile.
 const MAX_AT_ONCE: usize = 256;
-/// Maximum number of bytes of a batch that may be answered at once. The acknowledgements of one pop have some hundred.
+/// Bytes up to which a batch may be served at once. The acknowledgements of one pop have some hundred.
 const SMALL_BATCH: usize = 4 * 1024;
 /// How long a message stays invisible for its copy to become a dead letter, in ms.
 const DEAD_LETTER_MS: i64 = 5_000;
@@ -34,7 +34,7 @@ const LOADING_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub struct PoppedMessage {
     pub group: String,
-    /// It may be a retry topic.
+    /// This may be a retry topic.
     pub topic: String,
     pub lite_topic: Option<String>,
     pub queue_id: i32,
@@ -87,7 +87,7 @@ impl Pops {
         })
     }
 
-    /// The handle stays valid, so a change may be repeated, and its response be lost. The result has the new time.
+    /// The handle stays valid, so a change may be retried, and its response be lost. The result has the new time.
     pub fn change_invisible_time(self: &Arc<Self>, message: PoppedMessage, time: TimeChange) -> Outcome<ReceiptHandle> {
         self.when_loaded(move |pops, state| {
             // As in RocketMQ, a change that comes too late is no error.
@@ -113,8 +113,8 @@ impl Pops {
         })
     }
 
-    /// Copies a message to its group's dead-letter topic, and acknowledges it once the copy is confirmed (S3). One
-    /// that is not in flight stays as it is, so a repeated request makes no second copy.
+    /// Copies a message to its group's dead-letter topic, and acknowledges it once the copy is confirmed (S3). A
+    /// message that is not in flight stays as it is, so a retried request makes no second copy.
     pub fn dead_letter(self: &Arc<Self>, message: PoppedMessage) -> Outcome<()> {
         let (pops, master) = (self.clone(), self.as_master()?);
         Eventual::later(async move {
@@ -201,9 +201,9 @@ fn check_batch(replica: &Replica, request: BatchAckRequest) -> Result<Vec<BatchA
     Ok(request.acks)
 }
 
-/// Whether a batch names few messages, and this master has handed out all of them. It then needs no look at the disk.
+/// Whether a batch names few messages, and this master has handed out all of them. It then needs no read of the disk.
 fn is_quick(state: &PopState, acks: &[BatchAck]) -> bool {
-    let is_own = |it: &BatchAck| state.issuer(it.pop_time, || None) == Issuer::ThisMaster;
+    let is_own = |ack: &BatchAck| state.issuer(ack.pop_time, || None) == Issuer::ThisMaster;
     acks.iter().all(is_own) && acks.iter().map(BatchAck::count).sum::<usize>() <= MAX_AT_ONCE
 }
 
@@ -213,7 +213,7 @@ fn ack_some(pops: &Pops, state: &PopState, acks: &[BatchAck]) {
     for ack in acks {
         let Some(offsets) = ack.offsets() else { continue };
         let topic = marked_topic(&ack.consumer_group, &ack.topic, &ack.mark);
-        let queue = topic.and_then(|it| queue(replica, &it, &ack.consumer_group, ack.queue_id).ok());
+        let queue = topic.and_then(|topic| queue(replica, &topic, &ack.consumer_group, ack.queue_id).ok());
         let Some(queue) = queue else { continue };
         let handle = ReceiptHandle {
             pop_time: ack.pop_time,
@@ -221,9 +221,9 @@ fn ack_some(pops: &Pops, state: &PopState, acks: &[BatchAck]) {
             revive_queue_id: ack.revive_queue_id,
         };
         let (min, max) = replica.queues.get(&queue.topic, queue.queue_id).bounds().unwrap_or((0, 0));
-        let offsets: Vec<i64> = offsets.into_iter().filter(|it| (min..=max).contains(it)).collect();
-        // All were stored before they were popped together, so one look at the log tells who has issued the handle.
-        let Some(last) = offsets.last().map(|it| receipt(&replica.queues, state, &queue, *it, &handle)) else {
+        let offsets: Vec<i64> = offsets.into_iter().filter(|offset| (min..=max).contains(offset)).collect();
+        // All were stored before they were popped together, so one read of the log tells who has issued the handle.
+        let Some(last) = offsets.last().map(|offset| receipt(&replica.queues, state, &queue, *offset, &handle)) else {
             continue;
         };
         for some in offsets.chunks(MAX_AT_ONCE) {
@@ -298,7 +298,7 @@ fn receipt(queues: &Queues, state: &PopState, queue: &GroupQueue, offset: i64, h
 fn popped_from(replica: &Replica, message: &PoppedMessage) -> Result<GroupQueue, OperationError> {
     let PoppedMessage { group, topic, lite_topic, queue_id, .. } = message;
     let Some(name) = lite_topic else { return queue(replica, topic, group, *queue_id) };
-    let light = light_queue::of_lite_topic(topic, name).filter(|it| replica.has_queue(it, light_queue::QUEUE_ID));
+    let light = light_queue::of_lite_topic(topic, name).filter(|name| replica.has_queue(name, light_queue::QUEUE_ID));
     let light = light.ok_or_else(|| topic_missing(name))?;
     Ok(GroupQueue { topic: light.into(), group: group.as_str().into(), queue_id: light_queue::QUEUE_ID })
 }
@@ -326,7 +326,7 @@ fn queue(replica: &Replica, topic: &str, group: &str, queue_id: i32) -> Result<G
     Ok(GroupQueue { topic: name.clone(), group: group.into(), queue_id })
 }
 
-/// Call it before other checks: topic and offset of another broker set mean nothing here.
+/// Call this before other checks: topic and offset of another broker set mean nothing here.
 fn handle(replica: &Replica, text: &str) -> Result<ReceiptHandle, OperationError> {
     check_set(replica, ReceiptHandle::broker_set(text).unwrap_or_default())?;
     let unreadable = || OperationError::Failed("extraInfo is no receipt handle: pass on the property POP_CK".into());

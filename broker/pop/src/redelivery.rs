@@ -52,11 +52,11 @@ impl CopyError {
 }
 
 /// Does what is due. Returns the pause until the next message is due.
-pub(super) async fn round(pops: &Arc<Pops>, mastership: &Arc<Mastership>, state: &PopState) -> Duration {
+pub(crate) async fn round(pops: &Arc<Pops>, mastership: &Arc<Mastership>, state: &PopState) -> Duration {
     if !may_copy(pops) {
         return Duration::from_millis(pops.redeliveries.lock().renewed_in(monotonic_ms()));
     }
-    let Due { messages, free } = state.with_table(|it| it.due(wall_ms(), BATCH));
+    let Due { messages, free } = state.with_table(|table| table.due(wall_ms(), BATCH));
     for queue in free {
         pops.held.wake(&queue);
     }
@@ -99,7 +99,7 @@ impl Round {
         // One of them may be illegal, or a file of the log too small for all.
         for (due, copy) in originals.into_iter().zip(copies) {
             match append_or_send(&pops.replica, writer, copy, Some(&due.queue.group)) {
-                Ok(append) => append.into_iter().for_each(|it| self.copies.add(it)),
+                Ok(append) => append.into_iter().for_each(|append| self.copies.add(append)),
                 Err(AppendError::Illegal(why)) => {
                     let (topic, queue, offset) = (&due.queue.topic, due.queue.queue_id, due.offset);
                     tracing::error!(%topic, queue, offset, why, "a popped message cannot be delivered again");
@@ -137,7 +137,7 @@ async fn copy_all(pops: &Arc<Pops>, mastership: &Arc<Mastership>, state: &PopSta
     }
     let now = wall_ms();
     state.with_table(|table| {
-        done.iter().for_each(|it| table.copied(it));
+        done.iter().for_each(|due| table.copied(due));
         failed.iter().for_each(|(it, pause)| table.not_copied(it, now + pause.as_millis() as i64));
     });
 }
@@ -211,7 +211,9 @@ async fn ensure_retry_topic(
         }
         Some(_) => None,
     };
-    if change.is_some() || known.as_ref().is_some_and(|it| !pops.topics.is_queue_replicated(&retry, 0, it.created)) {
+    if change.is_some()
+        || known.as_ref().is_some_and(|topic| !pops.topics.is_queue_replicated(&retry, 0, topic.created))
+    {
         match created.get(&retry) {
             Some(true) => {}
             Some(false) => return Err(CopyError::SameTopic),
@@ -245,11 +247,11 @@ fn copy(pops: &Pops, due: &DueMessage, retry: RetryQueue) -> Result<Option<Messa
         return Ok(None);
     }
     pops.redeliveries.lock().spend(record.as_deref().map_or(0, <[u8]>::len));
-    let record = record.as_deref().and_then(|it| Record::decode(it).ok());
+    let record = record.as_deref().and_then(|bytes| Record::decode(bytes).ok());
     if record.is_none() {
         pops.groups.skip(&due.queue, offsets, SkipReason::Lost);
     }
-    Ok(record.map(|it| retried(&it, due, retry, queue_id, replica.store_host)))
+    Ok(record.map(|record| retried(&record, due, retry, queue_id, replica.store_host)))
 }
 
 #[cfg(test)]

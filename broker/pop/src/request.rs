@@ -2,8 +2,8 @@
 //! messages from the queues, [`peek`] has the operations that take nothing, and [`lite`] has lite topics.
 
 mod exhausted;
-pub(crate) mod lite;
-pub(crate) mod peek;
+mod lite;
+mod peek;
 mod read;
 
 use crate::check::{PoppedTopic, check, filter, is_light_queue};
@@ -57,9 +57,9 @@ pub struct PopRequest {
     pub expression_type: Option<String>,
     pub expression: Option<String>,
     pub in_order: bool,
-    /// Tells a repeated request for the same ordered messages from a new one.
+    /// Tells a retried request for the same ordered messages from a new one.
     pub attempt_id: Option<String>,
-    /// Whether it goes on where a pop of the same call has found nothing, so that it repeats no attempt.
+    /// Whether this pop goes on where a pop of the same call has found nothing, so that it retries no attempt.
     pub is_continued: bool,
     /// Whether the consumer acknowledges an old message that has failed for the last time, and makes no dead letter.
     pub drops_exhausted: bool,
@@ -131,11 +131,11 @@ async fn end_slice() {
 
 /// How long ago the client has sent a request that may wait, in ms. Negative if the client's clock is fast.
 pub fn age(born_time: Option<i64>, poll_time: i64) -> i64 {
-    let age = born_time.filter(|it| *it > 0).map_or(0, |it| wall_ms().saturating_sub(it));
+    let age = born_time.filter(|born| *born > 0).map_or(0, |born| wall_ms().saturating_sub(born));
     if age > poll_time.saturating_add(CLIENTS_MARGIN_MS) { 0 } else { age }
 }
 
-/// When a request that may wait has to be answered.
+/// When a request that may wait needs its response.
 fn deadline(born_time: Option<i64>, poll_time: i64) -> Instant {
     // The client's clock may be fast. It does not wait longer for that.
     let left = poll_time.saturating_sub(age(born_time, poll_time)).max(MIN_WAIT_MS).min(poll_time);
@@ -174,7 +174,9 @@ impl Pop {
     async fn respond(self, pops: &Arc<Pops>) -> Result<Polled, OperationError> {
         // Only as a call begins: its client may give it up, and it would then take over its successor's batch.
         let retried = (!self.request.is_continued).then(|| self.read_again(pops));
-        if let Some(retried) = retried.filter(|retried| retried.has_messages()) {
+        if let Some(retried) = retried
+            && retried.has_messages()
+        {
             return Ok(Polled { is_retry: true, ..self.found(&pops.held, retried).await? });
         }
         // A producer may have its response before the queue has the message. Ask before the read, as a pull does.

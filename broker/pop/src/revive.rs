@@ -1,11 +1,11 @@
 //! Takes over what a RocketMQ master has popped. Its groups' offsets have run ahead of the messages in flight, which
-//! only its records name ([`super::checkpoints`]).
+//! only its records name ([`checkpoints`]).
 //!
 //! A new master reads all records that its predecessors have left, once. From then on these messages are in flight as
 //! if this master had handed them out. The offsets of `CID_RMQ_SYS_REVIVE_GROUP` say how far the records are read. A
 //! Baton master writes none, so its successor finds nothing new.
 
-pub(crate) mod checkpoints;
+mod checkpoints;
 
 use crate::Pops;
 use crate::state::PopState;
@@ -82,17 +82,18 @@ fn take_over(pops: &Pops, state: &Arc<PopState>) -> Result<(), StoreError> {
     let timers = unread_timers(replica);
     read(replica, TIMER_TOPIC, 0, timers.start, timers.end, &mut |kind, record| {
         let property = |name| properties::get(record.properties, name);
-        let queue_id = property(properties::REAL_QUEUE_ID).and_then(|it| it.parse::<i32>().ok());
-        let is_finished = queue_id.and_then(|it| queues.get(&it)).is_some_and(|it| due(record) < it.last_due - TICK_MS);
+        let queue_id = property(properties::REAL_QUEUE_ID).and_then(|text| text.parse::<i32>().ok());
+        let is_finished =
+            queue_id.and_then(|id| queues.get(&id)).is_some_and(|queue| due(record) < queue.last_due - TICK_MS);
         if property(properties::REAL_TOPIC) == Some(&topic) && !is_finished && !is_late(kind, record.body) {
             records.add(kind, record.body);
         }
     })?;
-    let is_still_master = pops.state().is_some_and(|it| Arc::ptr_eq(&it, state));
+    let is_still_master = pops.state().is_some_and(|present| Arc::ptr_eq(&present, state));
     if is_still_master {
         put_in_flight(pops, state, records);
         state.with_table(|it| it.end_take_over());
-        for queue in queues.values().filter(|it| it.end > 0) {
+        for queue in queues.values().filter(|queue| queue.end > 0) {
             replica.catalog.edit(|progress| progress.commit(REVIVE_GROUP, &topic, queue.id, queue.end - 1));
         }
         if timers.end > 0 {
@@ -107,7 +108,7 @@ fn take_over(pops: &Pops, state: &Arc<PopState>) -> Result<(), StoreError> {
 fn read_late_ones(pops: &Pops, state: &PopState) -> Result<(), StoreError> {
     let replica = &pops.replica;
     let topic = revive_topic(&replica.config.broker_cluster_name);
-    for queue in revive_queues(replica, &topic).into_iter().filter(|it| it.last + 1 < it.end) {
+    for queue in revive_queues(replica, &topic).into_iter().filter(|queue| queue.last + 1 < queue.end) {
         let mut records = PopRecords::default();
         read(replica, &topic, queue.id, queue.last + 1, queue.end, &mut |kind, record| {
             if kind == PopRecord::Ack || is_late(kind, record.body) {
@@ -126,7 +127,7 @@ fn read_late_ones(pops: &Pops, state: &PopState) -> Result<(), StoreError> {
 }
 
 fn revive_queues(replica: &Replica, topic: &str) -> Vec<ReviveQueue> {
-    let of_topic = replica.queues.local_queues().into_iter().filter(|it| *it.0 == *topic);
+    let of_topic = replica.queues.local_queues().into_iter().filter(|queue| *queue.0 == *topic);
     let queue = |(_, id): (Arc<str>, i32)| {
         let (min, end) = replica.queues.get(topic, id).bounds().unwrap_or((0, 0));
         let last = replica.catalog.offset(REVIVE_GROUP, topic, id).unwrap_or(-1);
@@ -159,9 +160,9 @@ fn read(
         if entries.is_empty() {
             return Ok(());
         }
-        for entry in entries.iter().filter(|it| !it.is_pre_blank() && PopRecord::may_be(it.tags_code)) {
+        for entry in entries.iter().filter(|entry| !entry.is_pre_blank() && PopRecord::may_be(entry.tags_code)) {
             let record = replica.log.intact_record_at(LogOffset::of_entry(entry))?;
-            let Some(record) = record.as_deref().and_then(|it| Record::decode(it).ok()) else { continue };
+            let Some(record) = record.as_deref().and_then(|bytes| Record::decode(bytes).ok()) else { continue };
             let tags = properties::get(record.properties, properties::TAGS).unwrap_or_default();
             if let Some(kind) = PopRecord::tagged(tags) {
                 each(kind, &record);
@@ -174,13 +175,13 @@ fn read(
 
 /// When a timer brings a record to the revive topic.
 fn due(record: &Record<'_>) -> i64 {
-    let property = |name| properties::get(record.properties, name).and_then(|it| it.parse().ok());
+    let property = |name| properties::get(record.properties, name).and_then(|text| text.parse().ok());
     property(properties::TIMER_OUT_MS).or_else(|| property(properties::TIMER_DELIVER_MS)).unwrap_or(0)
 }
 
 /// Whether a checkpoint may be too old for the window: it waits for long, or no broker has run when it was due.
 fn is_late(kind: PopRecord, body: &[u8]) -> bool {
-    let is_old = |it: PopCheckPoint| it.invisible_time.max(wall_ms().saturating_sub(it.pop_time)) >= WINDOW_MS;
+    let is_old = |point: PopCheckPoint| point.invisible_time.max(wall_ms().saturating_sub(point.pop_time)) >= WINDOW_MS;
     kind == PopRecord::CheckPoint && proto::json::from_request(body).is_ok_and(is_old)
 }
 
@@ -188,7 +189,7 @@ fn put_in_flight(pops: &Pops, state: &PopState, records: PopRecords) {
     let Unfinished { open, again_from } = records.unfinished();
     for (queue, from) in again_from {
         let committed = pops.replica.catalog.offset(&queue.group, &queue.topic, queue.queue_id);
-        if let Some(from) = committed.map(|it| it.min(from)) {
+        if let Some(from) = committed.map(|committed| committed.min(from)) {
             tracing::warn!(
                 ?queue,
                 from,

@@ -16,7 +16,7 @@ pub(crate) struct HeldPops {
     pub waiting: WaitingPops,
     pub notifications: WaitingPops,
     /// Notified when a table is loaded, and when something is due earlier than before.
-    pub(super) earlier: Notify,
+    pub(crate) earlier: Notify,
 }
 
 impl Default for HeldPops {
@@ -49,10 +49,10 @@ impl HeldPops {
 
 /// The messages in flight of one mastership.
 pub(crate) struct PopState {
-    pub(super) table: Mutex<PopTable>,
+    pub(crate) table: Mutex<PopTable>,
     /// When the table was loaded: wall clock in ms.
-    pub(super) began_ms: i64,
-    pub(super) held: Arc<HeldPops>,
+    pub(crate) began_ms: i64,
+    pub(crate) held: Arc<HeldPops>,
     pub(crate) tables: Arc<Leadership>,
 }
 
@@ -70,10 +70,10 @@ impl PopState {
         table.follow_clock(wall_ms());
         let before = table.next_due();
         let result = work(&mut table);
-        let is_earlier = table.next_due().is_some_and(|it| before.is_none_or(|before| it < before));
+        let is_earlier = table.next_due().is_some_and(|due| before.is_none_or(|before| due < before));
         let freed = table.take_freed();
         drop(table);
-        freed.iter().for_each(|it| self.held.wake(it));
+        freed.iter().for_each(|queue| self.held.wake(queue));
         if is_earlier {
             self.held.earlier.notify_one();
         }

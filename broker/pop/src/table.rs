@@ -66,14 +66,14 @@ struct Entry {
     queue: PopQueue,
     /// The group's offset in the table of consumer offsets, when this was last compared with it.
     committed: i64,
-    /// When to look at this queue again, at the latest. Each queue has one place in the schedule.
+    /// When to check this queue again, at the latest. Each queue has one entry in the schedule.
     check_at: Option<i64>,
     /// Whether a pop was refused because too many messages are in flight.
     has_refused: bool,
 }
 
 impl Entry {
-    /// When something is due, if that is before the queue's place in the schedule. A place that is too early does no
+    /// When something is due, if that is before the queue's next check. A check that is too early does no
     /// harm.
     fn earlier_check(&self) -> Option<i64> {
         self.queue.next_due().filter(|due| self.check_at.is_none_or(|check_at| *due < check_at))
@@ -128,7 +128,7 @@ impl PopTable {
     /// Messages in flight of each topic and group.
     pub(crate) fn in_flight_by_group(&self) -> BTreeMap<(Arc<str>, Arc<str>), usize> {
         let mut all = BTreeMap::new();
-        for (name, entry) in self.queues.iter().filter(|it| it.1.queue.in_flight() > 0) {
+        for (name, entry) in self.queues.iter().filter(|queue| queue.1.queue.in_flight() > 0) {
             *all.entry((name.topic.clone(), name.group.clone())).or_default() += entry.queue.in_flight();
         }
         all
@@ -203,12 +203,12 @@ impl PopTable {
 
     /// A new group of this name must not go on where this one was.
     pub(crate) fn offsets_were_deleted(&mut self, group: &str) {
-        self.queues.iter_mut().filter(|it| &*it.0.group == group).for_each(|it| it.1.committed = NO_OFFSET);
+        self.queues.iter_mut().filter(|queue| &*queue.0.group == group).for_each(|queue| queue.1.committed = NO_OFFSET);
     }
 
     pub(crate) fn topic_was_deleted(&mut self, topic: &str) {
-        let names: Vec<GroupQueue> = self.queues.keys().filter(|it| &*it.topic == topic).cloned().collect();
-        names.iter().for_each(|it| self.sweep(it, None, 0));
+        let names: Vec<GroupQueue> = self.queues.keys().filter(|name| &*name.topic == topic).cloned().collect();
+        names.iter().for_each(|name| self.sweep(name, None, 0));
     }
 
     /// Others have set or deleted the group's offset. It counts as changed, also if the next one is the same number.
@@ -220,7 +220,7 @@ impl PopTable {
 
     /// The entry of a queue. It follows a group's offset that others have changed.
     fn entry(&mut self, name: &GroupQueue, committed: i64) -> &mut Entry {
-        let is_moved = self.queues.get(name).is_some_and(|it| it.committed != committed);
+        let is_moved = self.queues.get(name).is_some_and(|entry| entry.committed != committed);
         if is_moved {
             self.update(name, |queue| queue.moved(committed));
         }
@@ -265,7 +265,7 @@ impl PopTable {
     /// The next message that a pop reads. `None` if the table does not have the queue: the pop then reads from the
     /// group's committed offset on.
     pub(crate) fn next(&self, name: &GroupQueue, order: &PopOrder) -> Option<i64> {
-        self.queues.get(name).map(|it| it.queue.begin(order))
+        self.queues.get(name).map(|entry| entry.queue.begin(order))
     }
 
     /// What the attempt that `order` names has popped from these topics, and is still in flight.
@@ -287,7 +287,7 @@ impl PopTable {
     }
 
     pub(crate) fn is_blocked(&self, name: &GroupQueue, order: &PopOrder, now: i64) -> bool {
-        self.queues.get(name).is_some_and(|it| it.queue.is_blocked(order, now))
+        self.queues.get(name).is_some_and(|entry| entry.queue.is_blocked(order, now))
     }
 
     // ---- receipts
@@ -302,11 +302,11 @@ impl PopTable {
             Issuer::EarlierMaster if !has_room => queue.ack(Receipt { issuer: Issuer::Doubtful, ..*it }),
             _ => queue.ack(*it),
         };
-        let ack_all = |queue: &mut PopQueue| receipts.iter().map(|it| ack(queue, it)).collect::<Vec<_>>();
+        let ack_all = |queue: &mut PopQueue| receipts.iter().map(|receipt| ack(queue, receipt)).collect::<Vec<_>>();
         let outcomes = self.update(name, ack_all).unwrap_or_default();
         if let Some(early) = self.acked_early.as_mut() {
-            let is_early = |it: &(&Receipt, &ReceiptOutcome)| {
-                it.0.issuer == Issuer::EarlierMaster && *it.1 == ReceiptOutcome::Late
+            let is_early = |ack: &(&Receipt, &ReceiptOutcome)| {
+                ack.0.issuer == Issuer::EarlierMaster && *ack.1 == ReceiptOutcome::Late
             };
             let room = MAX_EARLY.saturating_sub(early.len());
             let acked = receipts.iter().zip(&outcomes).filter(is_early).take(room);
@@ -336,7 +336,7 @@ impl PopTable {
 
     /// Takes over a message that a RocketMQ master has popped, unless it was acknowledged meanwhile.
     pub(crate) fn take_over(&mut self, name: &GroupQueue, committed: i64, offset: i64, message: InFlight) {
-        if self.acked_early.as_ref().is_none_or(|it| !it.contains(&(name.clone(), offset))) {
+        if self.acked_early.as_ref().is_none_or(|acked| !acked.contains(&(name.clone(), offset))) {
             self.entry(name, committed);
             self.update(name, |queue| queue.take_over(offset, message));
         }
@@ -354,7 +354,7 @@ impl PopTable {
         let mut due = Due::default();
         self.follow_clock(now);
         while due.messages.len() < max
-            && let Some((_, name)) = self.schedule.first().filter(|it| it.0 <= now).cloned()
+            && let Some((_, name)) = self.schedule.first().filter(|first| first.0 <= now).cloned()
         {
             let Some(entry) = self.queues.get_mut(&name) else {
                 self.schedule.pop_first();
@@ -368,7 +368,11 @@ impl PopTable {
             }
             self.unschedule(&name);
             // A queue that is popped in order stays free until its next pop.
-            if self.queues.get(&name).is_some_and(|it| !it.queue.is_orderly() || it.queue.next_due() > Some(now)) {
+            if self
+                .queues
+                .get(&name)
+                .is_some_and(|entry| !entry.queue.is_orderly() || entry.queue.next_due() > Some(now))
+            {
                 self.reschedule(&name);
             }
         }
@@ -443,7 +447,7 @@ impl PopTable {
 
     /// Forgets a queue if the table of consumer offsets says all about it.
     fn forget_idle(&mut self, name: &GroupQueue) {
-        if self.queues.get(name).is_some_and(|it| it.queue.is_idle() && it.queue.next() == it.committed) {
+        if self.queues.get(name).is_some_and(|entry| entry.queue.is_idle() && entry.queue.next() == entry.committed) {
             self.forget(name);
         }
     }
@@ -475,7 +479,7 @@ impl PopTable {
         Some(result)
     }
 
-    /// Gives the queue an earlier place in the schedule if it needs one.
+    /// Gives the queue an earlier check in the schedule if it needs one.
     fn reschedule(&mut self, name: &GroupQueue) {
         let Some(entry) = self.queues.get_mut(name) else { return };
         let Some(at) = entry.earlier_check() else { return };

@@ -2,7 +2,7 @@
 //! messages behind wakes the next one.
 //!
 //! A waiting pop registers before it reads the queues, so that it misses no message. If it was woken and ends without a
-//! look at the queues, it wakes another.
+//! read of the queues, it wakes another.
 
 use crate::Limit;
 use groups::GroupQueue;
@@ -73,7 +73,7 @@ impl WaitingPops {
         WaitingPops { table: Arc::new(Mutex::new(waiting)), next_id: AtomicU64::new(0) }
     }
 
-    /// The id of a new pop. It keeps its id when it waits again, and so its place among the others.
+    /// The id of a new pop. It keeps its id when it waits again, and so its rank among the others.
     pub(crate) fn next_id(&self) -> u64 {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }
@@ -95,7 +95,7 @@ impl WaitingPops {
         }
         table.pops.entry(awaited.clone()).or_default().insert(id, wake);
         table.count += 1;
-        let retry_topics = retry_topics.iter().map(|it| Arc::from(it.as_str()));
+        let retry_topics = retry_topics.iter().map(|retry_topic| Arc::from(retry_topic.as_str()));
         let topics: Vec<Arc<str>> = [awaited.topic.clone()].into_iter().chain(retry_topics).collect();
         table.topics += topics.len();
         for topic in &topics {
@@ -142,7 +142,7 @@ impl WaitQueues {
     fn wake_readers(&mut self, topic: &str, queue_id: i32, is_meant: impl Fn(&str) -> bool) {
         let of_all_lite_topics = light_queue::split(topic).and_then(|(wildcard, _)| self.readers.get(wildcard));
         let groups = self.readers.get(topic).into_iter().chain(of_all_lite_topics).flat_map(Readers::keys);
-        let groups: Vec<_> = groups.filter(|it| is_meant(&it.1)).cloned().collect();
+        let groups: Vec<_> = groups.filter(|reader| is_meant(&reader.1)).cloned().collect();
         for (read, group) in groups {
             // Every pop of a group takes messages of its retry topic, whatever queue it asks for.
             let is_retry = *read != *topic;
@@ -203,7 +203,7 @@ impl WaitQueues {
 }
 
 impl WaitingPop {
-    /// Ends when there may be a message. Look at the queues after that.
+    /// Ends when there may be a message. Read the queues after that.
     pub(crate) async fn woken(&mut self) {
         // The sender is dropped only with this pop. If it were dropped earlier, that would mean the same.
         let _ = (&mut self.woken).await;

@@ -1,12 +1,12 @@
 //! Stores a send once if it is a retry, and never drops one that may be new. [`Evidence`] says what decides.
 //!
 //! Whoever retries a send, only the master looks it up, among the recent messages of its log ([`first_copies`]). A
-//! repeat gets the position of the first copy, and waits for its confirmation as the first send did (S3).
+//! retry gets the position of the first copy, and waits for its confirmation as the first send did (S3).
 
 pub(crate) mod responses;
 
 use crate::Sends;
-use crate::send::request::SendRequest;
+use crate::send::SendRequest;
 use catalog::attributes;
 use config::Config;
 use config::error::OperationError;
@@ -32,7 +32,7 @@ const AGE_MARGIN_MS: Millis = 250;
 
 /// Why a message that equals a stored one may be taken for its retry.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Evidence {
+pub(crate) struct Evidence {
     /// A relay has lost the response to this very request, so the first copy has the same time of birth.
     mark: Option<Repeat>,
     ids: Ids,
@@ -50,7 +50,7 @@ enum Ids {
 }
 
 impl Evidence {
-    pub(super) fn of(config: &Config, topic: &TopicConfig, send: &SendRequest) -> Evidence {
+    pub(crate) fn of(config: &Config, topic: &TopicConfig, send: &SendRequest) -> Evidence {
         let is_allowed = || attributes::deduplicates(topic) != Some(false) && group_of(&topic.topic_name).is_none();
         let ids = match send.has_unique_ids {
             true if is_allowed() => Ids::Unique,
@@ -61,25 +61,38 @@ impl Evidence {
     }
 
     /// Whether the send has to be looked up.
-    pub(super) fn is_any(self) -> bool {
+    pub(crate) fn is_any(self) -> bool {
         self.mark.is_some() || self.ids != Ids::SayNothing
     }
 
     /// Whether a relay retries the send.
-    pub(super) fn is_marked(self) -> bool {
+    pub(crate) fn is_marked(self) -> bool {
         self.mark.is_some()
     }
 
     /// Whether an equal message is a copy, even if it has come just before on the same connection.
-    pub(super) fn has_unique_ids(self) -> bool {
+    pub(crate) fn has_unique_ids(self) -> bool {
         self.ids == Ids::Unique
     }
 }
 
 impl Sends {
-    /// Notes that a stored send is not answered with a success, so that its client may retry on the same connection.
+    /// Notes that a stored send gets no success, so that its client may retry on the same connection.
     pub fn expect_retry(&self, sender: SocketAddr, stored: LogPosition) {
         self.retry_responses.lock().note_failure(sender, LogOffset::new(stored.begin)..LogOffset::new(stored.end));
+    }
+
+    /// Keeps this replica ready to recognize retries, in any role.
+    pub(crate) async fn follow_log(&self, stop: CancellationToken) {
+        loop {
+            // Dispatch continues only a table that has caught up, and the log grows during a long read.
+            for _ in 0..2 {
+                drop(self.replica.log.recent_messages(self.replica.config.deduplication_window_messages));
+            }
+            if stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_none() {
+                return;
+            }
+        }
     }
 }
 
@@ -90,7 +103,7 @@ pub fn deduplicates(config: &Config, topic: &TopicConfig) -> bool {
 
 /// The first copies of as many messages of a send as have one, from the first on. A failover may leave only the
 /// beginning of a batch. With `has_queue` each attempt of a relay has gone to the same queue.
-pub(super) fn first_copies(
+pub(crate) fn first_copies(
     sends: &Sends,
     recent: &RecentMessages<'_>,
     messages: &[Message],
@@ -98,19 +111,20 @@ pub(super) fn first_copies(
     evidence: Evidence,
     has_queue: bool,
 ) -> Result<Vec<LogSlice>, OperationError> {
+    let replica = &sends.replica;
     if let Some(mark) = evidence.mark {
-        let copies = copies_by_mark(&sends.replica, recent, messages, fingerprints, mark, has_queue);
+        let copies = copies_by_mark(replica, recent, messages, fingerprints, mark, has_queue);
         if copies.is_empty() && !recent.reaches_back(mark.age.saturating_add(AGE_MARGIN_MS)) {
             let why = "the send is older than the last deduplicationWindowMessages messages, and cannot be looked up";
             return Err(OperationError::Unavailable(why.into()));
         }
-        sends.replica.metrics.looked_up(!copies.is_empty());
+        replica.metrics.looked_up(!copies.is_empty());
         if !copies.is_empty() {
             return Ok(copies);
         }
     }
     let copies = copies_by_ids(sends, recent, messages, fingerprints, evidence.ids);
-    sends.replica.metrics.repeats.inc_by(copies.len() as u64);
+    replica.metrics.repeats.inc_by(copies.len() as u64);
     Ok(copies)
 }
 
@@ -134,12 +148,13 @@ fn copies_by_mark(
         });
     // A batch may have one message several times.
     let mut in_send = BTreeMap::<Fingerprint, usize>::new();
-    fingerprints.iter().for_each(|it| *in_send.entry(*it).or_default() += 1);
+    fingerprints.iter().for_each(|fingerprint| *in_send.entry(*fingerprint).or_default() += 1);
     let mut seen = BTreeMap::<Fingerprint, usize>::new();
     let copy = |(message, fingerprint): (&Message, &Fingerprint)| {
-        let index = *seen.entry(*fingerprint).and_modify(|it| *it += 1).or_default();
+        let index = *seen.entry(*fingerprint).and_modify(|count| *count += 1).or_default();
         let slices = recent.twins(message, *fingerprint);
-        let mut identical: Vec<_> = slices.iter().filter_map(|it| Some((Record::decode(it).ok()?, it))).collect();
+        let mut identical: Vec<_> =
+            slices.iter().filter_map(|slice| Some((Record::decode(slice).ok()?, slice))).collect();
         // The delivery of a timer is no further identical send.
         let stored_in = identical.first()?.0.topic;
         identical.retain(|(record, _)| record.topic == stored_in);
@@ -164,7 +179,7 @@ fn copies_by_ids(
     let counts = |first: Record<'_>| match first.topic {
         TRANS_HALF_TOPIC => sends.transactions.is_open(first.queue_offset),
         _ => recall_of(&replica.config, replica.store_host, &first)
-            .is_none_or(|it| recent.copies(&it, replica.log.fingerprint(&it)).next().is_none()),
+            .is_none_or(|recall| recent.copies(&recall, replica.log.fingerprint(&recall)).next().is_none()),
     };
     let is_retry = |message: &Message, first: Record<'_>| {
         let is_confirmed = LogOffset::of(&first) < replica.log.confirmed_to();
@@ -172,13 +187,13 @@ fn copies_by_ids(
         sends.retry_responses.lock().takes_for_retry(&first, message.born_host, is_overdue)
     };
     let first_copy = |(message, fingerprint): (&Message, &Fingerprint)| {
-        let mut copies = recent.copies(message, *fingerprint).filter(|it| Record::decode(it).is_ok_and(counts));
+        let mut copies = recent.copies(message, *fingerprint).filter(|bytes| Record::decode(bytes).is_ok_and(counts));
         copies.next().filter(|first| match ids {
             Ids::SayNothing => false,
             Ids::Unique => true,
             // Two copies show that this application sends equal messages on purpose.
             Ids::SaidToBeUnique => {
-                copies.next().is_none() && Record::decode(first).is_ok_and(|it| is_retry(message, it))
+                copies.next().is_none() && Record::decode(first).is_ok_and(|first| is_retry(message, first))
             }
         })
     };
@@ -192,24 +207,9 @@ fn recall_of(config: &Config, store_host: SocketAddr, timer: &Record<'_>) -> Opt
 }
 
 /// Whether the master has yet to learn which transactions are open, before it can tell whether this send is a retry.
-pub(super) fn awaits_transactions(sends: &Sends, topic: &TopicConfig, send: &SendRequest) -> bool {
+pub(crate) fn awaits_transactions(sends: &Sends, topic: &TopicConfig, send: &SendRequest) -> bool {
     let is_prepared = || properties::get(&send.properties, properties::TRANSACTION_PREPARED).is_some();
     Evidence::of(&sends.replica.live(), topic, send).ids != Ids::SayNothing
         && is_prepared()
         && !sends.transactions.is_loaded()
-}
-
-impl Sends {
-    /// Keeps this replica ready to recognize retries, in any role.
-    pub(crate) async fn follow_log(&self, stop: CancellationToken) {
-        loop {
-            // Dispatch continues only a table that has caught up, and the log grows during a long read.
-            for _ in 0..2 {
-                drop(self.replica.log.recent_messages(self.replica.config.deduplication_window_messages));
-            }
-            if stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_none() {
-                return;
-            }
-        }
-    }
 }

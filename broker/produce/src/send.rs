@@ -1,14 +1,14 @@
-//! Appends the messages of producers. Begin with [`append`].
+//! Appends the messages of producers. Begin with [`Sends::append`].
 //!
 //! Every send belongs to a *pipeline*: the sends that one read has brought from a connection, or a single one. They
-//! share the settings, the write permit, the log's lock, and the wait for disk and replicas. The operation itself
-//! appends, so that the log has the messages in the order of the connection's requests.
+//! share the settings, the write permit, the log's lock, and the wait for disk and replicas. The call itself appends,
+//! so that the log has the messages in the order of the connection's requests.
 
 mod checked;
 mod given;
 mod message;
 mod pop_retry;
-pub(super) mod request;
+mod request;
 mod stored;
 
 use crate::deduplication::Evidence;
@@ -18,7 +18,7 @@ use checked::Send;
 use config::error::{OperationError, topic_missing};
 use proto::Epoch;
 use proto::message::Message;
-use queues::{Confirmation, Mastership, Refusal, Replica, WritePermit, Writer};
+use queues::{Confirmation, LogOffset, Mastership, PutError, Refusal, Replica, WritePermit, Writer};
 use smallvec::SmallVec;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -121,7 +121,7 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// Puts the ready sends into the log, and notes their outcomes.
+    /// Appends the ready sends, and notes their outcomes.
     fn store(&mut self) -> Result<(), Obstacle> {
         if self.ready.is_empty() {
             return Ok(());
@@ -147,7 +147,7 @@ impl Pipeline<'_> {
 
     /// The first permit counts: if its mastership ends, no send of the pipeline is confirmed.
     fn await_up_to(&mut self, permit: WritePermit, stored: &Stored) {
-        let end = queues::LogOffset::new(stored.position.end);
+        let end = LogOffset::new(stored.position.end);
         let confirmation =
             self.appended.confirmation.get_or_insert_with(|| Confirmation::new(self.mastership, permit, end));
         confirmation.extend_to(end);
@@ -164,7 +164,7 @@ fn write_permit(replica: &Replica, writer: &Writer) -> Result<WritePermit, Opera
     let permit = writer.admit().map_err(not_admitted)?;
     if writer.has_full_disk() {
         let why = "the disk has reached diskSpaceWarningLevelRatio; free some room, sends resume by themselves";
-        return Err(stored::refusal(replica, queues::PutError::DiskFull(why.to_owned())));
+        return Err(stored::refusal(replica, PutError::DiskFull(why.to_owned())));
     }
     Ok(permit)
 }

@@ -18,7 +18,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long a request waits for a planned change that holds appends.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A planned change waits for the pops that have one.
+/// A planned change waits for the pops that hold a permit.
 pub type PopPermit = OwnedRwLockReadGuard<()>;
 
 impl Replica {

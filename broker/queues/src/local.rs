@@ -140,3 +140,16 @@ pub fn log_position(entries: Result<Vec<QueueEntry>, StoreError>) -> LogOffset {
         Err(_) => LogOffset::ZERO,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_whole_log_is_kept_while_it_is_unknown_where_the_first_message_is() {
+        let entry = QueueEntry { offset: 7, size: 100, tags_code: 0 };
+        assert_eq!(log_position(Ok(vec![entry])).get(), 7);
+        assert_eq!(log_position(Ok(Vec::new())), LogOffset::MAX, "none waits");
+        assert_eq!(log_position(Err(StoreError::Unusable("the disk has failed".into()))).get(), 0);
+    }
+}

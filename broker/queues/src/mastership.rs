@@ -108,7 +108,7 @@ impl Replica {
     /// Whether every message that the log had when this replica became master is confirmed and in its queue.
     pub fn has_caught_up(&self) -> bool {
         // Later messages do not count. Under load there are always some that are in no queue yet.
-        self.own_mastership().is_some_and(|it| self.log.dispatched_to() >= it.log_end)
+        self.own_mastership().is_some_and(|mastership| self.log.dispatched_to() >= mastership.log_end)
     }
 
     /// The offset of the first message in a queue that this mastership has appended, if it is below `offset`. A
@@ -117,7 +117,7 @@ impl Replica {
     pub fn first_appended(&self, topic: &str, queue_id: i32, offset: i64) -> Option<i64> {
         let epoch = self.role.borrow().master_epoch;
         let start = match self.config.has_controllers() {
-            true => self.replication.epochs().iter().find(|it| it.epoch == epoch)?.start,
+            true => self.replication.epochs().iter().find(|entry| entry.epoch == epoch)?.start,
             // A slave has appended none.
             false if !self.is_master() => return None,
             false => self.opened_at,
@@ -126,7 +126,7 @@ impl Replica {
         let (min, max) = queue.local_bounds()?;
         let is_new = |at: i64| {
             let entries = queue.local_entries(at, 1).unwrap_or_default();
-            entries.first().is_some_and(|it| it.is_pre_blank() || it.offset >= start)
+            entries.first().is_some_and(|entry| entry.is_pre_blank() || entry.offset >= start)
         };
         let mut first = offset.min(max);
         while first > min && is_new(first - 1) {
@@ -139,7 +139,7 @@ impl Replica {
     /// queue's end at the promotion.
     pub fn resume_at(&self, topic: &str, queue_id: i32, known: Option<i64>) -> i64 {
         let (min, end) = self.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
-        let own = known.and_then(|it| self.first_appended(topic, queue_id, it));
-        own.or(known).map_or(min, |it| it.min(end).max(min))
+        let own = known.and_then(|known| self.first_appended(topic, queue_id, known));
+        own.or(known).map_or(min, |offset| offset.min(end).max(min))
     }
 }

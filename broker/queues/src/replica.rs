@@ -19,7 +19,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use store::{DelayLevels, Store};
 use tokio::sync::{RwLock, watch};
 
-/// It has no feature's state, and appends nothing: that takes the [`crate::Writer`] of a [`Mastership`].
+/// One replica of a broker set. It has no feature's state, and appends nothing: that takes the [`crate::Writer`] of a
+/// [`Mastership`].
 pub struct Replica {
     /// The configuration with which the broker was started. [`Replica::live`] has what operators have changed since.
     pub config: Arc<Config>,
@@ -212,7 +213,7 @@ impl Replica {
 
     /// Whether this store has yet to undo a deletion of the topic.
     pub fn lacks_undeleted(&self, settings: &Settings, topic: &str) -> bool {
-        settings.topics.deleted().undeleted.get(topic).is_some_and(|it| it.undoes(self.store.deleted_below(topic)))
+        settings.topics.deleted().undeleted.get(topic).is_some_and(|mark| mark.undoes(self.store.deleted_below(topic)))
     }
 
     pub fn check_size_of_set(&self) -> Result<(), TooFewInSync> {

@@ -64,7 +64,7 @@ pub struct Appends {
 
 impl Appends {
     pub fn add(&mut self, append: Append) {
-        self.torn |= self.last.is_some_and(|it| !it.is_same_mastership(&append));
+        self.torn |= self.last.is_some_and(|last| !last.is_same_mastership(&append));
         self.last = Some(append);
     }
 }
@@ -193,7 +193,10 @@ impl Writer {
     /// Waits for the confirmation without a time limit, because appending the messages again would repeat them without
     /// end. Returns false if the mastership has ended.
     pub async fn all_confirmed(&self, appends: &Appends) -> bool {
-        let Some(last) = appends.last.filter(|_| !appends.torn) else { return !appends.torn };
+        if appends.torn {
+            return false;
+        }
+        let Some(last) = appends.last else { return true };
         loop {
             match self.confirmed(last).await {
                 Ack::Acknowledged | Ack::SlaveNotAvailable => return true,
@@ -224,10 +227,10 @@ pub fn own_message(topic: &str, properties: String, host: SocketAddr, now: i64) 
 /// The messages without NUL characters in their properties. RocketMQ's brokers accept these, so the log may have them.
 /// This broker appends none (S12), and it has to copy such a message all the same.
 fn storable(messages: &[Message]) -> Cow<'_, [Message]> {
-    if messages.iter().all(|it| !it.properties.contains('\0')) {
+    if messages.iter().all(|message| !message.properties.contains('\0')) {
         return Cow::Borrowed(messages);
     }
-    let without = |it: &Message| Message { properties: it.properties.replace('\0', ""), ..it.clone() };
+    let without = |message: &Message| Message { properties: message.properties.replace('\0', ""), ..message.clone() };
     Cow::Owned(messages.iter().map(without).collect())
 }
 

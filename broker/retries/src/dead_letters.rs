@@ -14,7 +14,7 @@ use queues::{AppendError, Appends, ByTags, LogOffset, Mastership, Queue, ReadLim
 use std::sync::Arc;
 use timers::send_to_other_master;
 
-/// A queue of dead letters, and the first one in it that has no copy.
+/// A queue of dead letters, and its first letter that has no copy.
 struct Unmoved {
     topic: Arc<str>,
     queue_id: i32,
@@ -35,34 +35,12 @@ impl Unmoved {
     }
 }
 
-fn unmoved(replica: &Replica) -> Vec<Unmoved> {
-    let settings = replica.catalog.settings().clone();
-    let is_read = |topic: &str| replica.catalog.groups_of(topic).iter().any(|it| is_reader(replica, &settings, it));
-    let mut all = Vec::new();
-    for topic in replica.queues.topics(DLQ_PREFIX) {
-        if settings.topics.get(&topic).is_none() || expires_unread(&settings, &topic) || is_read(&topic) {
-            continue;
-        }
-        for queue_id in replica.queues.ids(&topic) {
-            let min = replica.queues.get(&topic, queue_id).first();
-            let offset = replica.catalog.offset(DEAD_LETTER_GROUP, &topic, queue_id).map_or(min, |it| it.max(min));
-            all.push(Unmoved { topic: topic.clone(), queue_id, offset });
-        }
-    }
-    all
-}
-
-/// The log has to be kept from here on, on slaves too, until the master has moved the dead letters.
-pub fn first_dead_letter_position(replica: &Replica) -> LogOffset {
-    unmoved(replica).iter().map(|queue| queue.position(replica)).min().unwrap_or(LogOffset::MAX)
-}
-
 impl Retries {
     /// On a master, appends the dead letters again that the log has below `below`. After a failure they stay where they
     /// are, and keep their files.
     pub async fn move_dead_letters(self: &Arc<Self>, below: LogOffset) {
         let _alone = self.moving_dead_letters.lock().await;
-        let Some(mastership) = self.replica.own_mastership().filter(|_| self.replica.has_caught_up()) else { return };
+        let Some(mastership) = caught_up(&self.replica) else { return };
         let (appending, held) = (self.replica.clone(), mastership.clone());
         let Ok((moved, copies)) = node::task::blocking(move || append_all(&appending, &held.writer, below)).await
         else {
@@ -73,13 +51,12 @@ impl Retries {
         }
     }
 
-    /// For a set that retires: sends dead letters to other sets, for about a second. The error says why one was not
-    /// taken.
+    /// For a set that retires: sends dead letters to other sets, for about a second. The error says why a letter was
+    /// not taken.
     pub async fn send_dead_letters_away(self: &Arc<Self>) -> Result<(), String> {
         const TIME_SLICE_MS: Millis = 1_000;
         let _alone = self.moving_dead_letters.lock().await;
-        let mastership =
-            self.replica.own_mastership().filter(|_| self.replica.has_caught_up()).ok_or("no master, or a new one")?;
+        let mastership = caught_up(&self.replica).ok_or("no master, or a new one")?;
         let (sending, until) = (self.replica.clone(), monotonic_ms() + TIME_SLICE_MS);
         let send_some = move || {
             let mut queues = unmoved(&sending);
@@ -101,9 +78,41 @@ impl Retries {
     }
 }
 
+fn unmoved(replica: &Replica) -> Vec<Unmoved> {
+    let settings = replica.catalog.settings().clone();
+    let is_read =
+        |topic: &str| replica.catalog.groups_of(topic).iter().any(|group| is_reader(replica, &settings, group));
+    let mut all = Vec::new();
+    for topic in replica.queues.topics(DLQ_PREFIX) {
+        if settings.topics.get(&topic).is_none() || expires_unread(&settings, &topic) || is_read(&topic) {
+            continue;
+        }
+        for queue_id in replica.queues.ids(&topic) {
+            let min = replica.queues.get(&topic, queue_id).first();
+            let offset =
+                replica.catalog.offset(DEAD_LETTER_GROUP, &topic, queue_id).map_or(min, |moved| moved.max(min));
+            all.push(Unmoved { topic: topic.clone(), queue_id, offset });
+        }
+    }
+    all
+}
+
+/// The log has to be kept from here on, on slaves too, until the master has moved the dead letters.
+pub fn first_dead_letter_position(replica: &Replica) -> LogOffset {
+    unmoved(replica).iter().map(|queue| queue.position(replica)).min().unwrap_or(LogOffset::MAX)
+}
+
+/// The mastership of a master whose queues are complete.
+fn caught_up(replica: &Replica) -> Option<Arc<Mastership>> {
+    let mastership = replica.own_mastership()?;
+    replica.has_caught_up().then_some(mastership)
+}
+
 fn note_moved(mastership: &Mastership, moved: &[Unmoved]) {
     let _is_replaced = mastership.tables.edit(|progress| {
-        moved.iter().for_each(|it| _ = progress.commit(DEAD_LETTER_GROUP, &it.topic, it.queue_id, it.offset));
+        moved
+            .iter()
+            .for_each(|queue| _ = progress.commit(DEAD_LETTER_GROUP, &queue.topic, queue.queue_id, queue.offset));
     });
 }
 
@@ -136,7 +145,7 @@ fn move_next(
     if found.next_begin_offset <= queue.offset {
         return Err(AppendError::NotNow(format!("offset {} cannot be read", queue.offset)));
     }
-    for record in found.messages.iter().filter_map(|it| Record::decode(it).ok()) {
+    for record in found.messages.iter().filter_map(|bytes| Record::decode(bytes).ok()) {
         copy(record.to_message())?;
     }
     queue.offset = found.next_begin_offset;

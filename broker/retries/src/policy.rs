@@ -14,12 +14,36 @@ pub fn max_retries(group: Option<&SubscriptionGroupConfig>, chosen: Option<i32>)
     chosen.unwrap_or(group.map_or(DEFAULT_MAX_RETRIES, |group| group.retry_max_times))
 }
 
-/// The delay level of a message's next delivery, after `attempts` repetitions. `None` if it is a dead letter.
+/// The delay level of a message's next delivery, after `attempts` retries. `None` if it is a dead letter.
 pub(crate) fn delay_level(attempts: i32, group: &SubscriptionGroupConfig, request: &FailedMessage) -> Option<i32> {
     let limit = max_retries(Some(group), request.max_attempts);
     match request.delay_level {
         level if level < 0 || attempts >= limit => None,
         0 => Some(attempts.saturating_add(FIRST_LEVEL)),
         level => Some(level),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn level(attempts: i32, chosen: i32, max_attempts: Option<i32>) -> Option<i32> {
+        let request = FailedMessage { delay_level: chosen, max_attempts, ..Default::default() };
+        delay_level(attempts, &SubscriptionGroupConfig::default(), &request)
+    }
+
+    #[test]
+    fn each_retry_waits_a_level_longer_unless_the_consumer_chooses() {
+        assert_eq!([0, 1, 15].map(|attempts| level(attempts, 0, None)), [Some(3), Some(4), Some(18)]);
+        assert_eq!(level(1, 7, None), Some(7));
+    }
+
+    #[test]
+    fn a_message_that_came_too_often_is_a_dead_letter() {
+        assert_eq!(level(16, 0, None), None, "the group's limit");
+        assert_eq!(level(2, 0, Some(2)), None, "the consumer's limit");
+        assert_eq!(level(16, 0, Some(20)), Some(19), "which may be higher");
+        assert_eq!(level(0, -1, None), None, "the consumer's choice");
     }
 }

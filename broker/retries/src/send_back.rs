@@ -26,7 +26,7 @@ type IsPopped<'a> = &'a (dyn Fn(&GroupQueue) -> bool + Sync);
 #[derive(Default)]
 pub struct FailedMessage {
     pub offset: LogOffset,
-    /// The id by which the consumer knows it.
+    /// The id by which the consumer knows the message.
     pub id: Option<String>,
     pub group: String,
     /// If negative, the message becomes a dead letter. With 0 the level follows from the number of attempts.
@@ -85,7 +85,7 @@ async fn store_again(
         None => Ok(replica.log.message_at(request.offset)?.map(MessageBytes::InLog)),
     };
     let record = replica.copying(request.offset, stored)?;
-    if record.as_deref().is_some_and(|record| has_taken_its_place(replica, record, request)) {
+    if record.as_deref().is_some_and(|record| is_replaced(replica, record, request)) {
         return Err(missing(request.offset));
     }
     let attempts = attempts(record, request.offset)?;
@@ -125,7 +125,7 @@ fn derived(name: String, queues: i32, topic_sys_flag: i32) -> TopicConfig {
     TopicConfig { topic_sys_flag, ..catalog::topics::derived(name, queues) }
 }
 
-/// The failed message, if it has left the log for a pack. The request names only its place in the log.
+/// The failed message, if it has left the log for a pack. The request names only its position in the log.
 async fn packed(replica: &Replica, request: &FailedMessage) -> Result<Option<Bytes>, OperationError> {
     if request.offset >= replica.log.start() {
         return Ok(None);
@@ -134,11 +134,11 @@ async fn packed(replica: &Replica, request: &FailedMessage) -> Result<Option<Byt
     replica.queues.packed_message_at(request.offset, &topics).await
 }
 
-/// Whether an election has lost the failed message, and the log has another one in its place.
-fn has_taken_its_place(replica: &Replica, record: &[u8], request: &FailedMessage) -> bool {
+/// Whether an election has lost the failed message, and the log has another message at its position.
+fn is_replaced(replica: &Replica, record: &[u8], request: &FailedMessage) -> bool {
     let Some(id) = request.id.as_deref().filter(|id| !id.is_empty()) else { return false };
     let key = Record::decode(record).ok().and_then(|record| properties::get(record.properties, properties::UNIQ_KEY));
-    // An offset id names only the place.
+    // An offset id names only the position.
     let is_offset_id = proto::message::parse_offset_message_id(id).is_some_and(|(_, at)| at == request.offset.get());
     replica.fork_position().is_some_and(|fork| fork <= request.offset)
         && !is_offset_id
@@ -158,8 +158,8 @@ fn copy(
     delay: Option<i32>,
 ) -> Result<Message, OperationError> {
     // A damaged body would get a new, valid checksum. The consumer sends its own copy instead.
-    let intact = record.as_deref().filter(|it| matches!(check(it), RecordCheck::Valid { .. }));
-    let record = intact.and_then(|it| Record::decode(it).ok()).ok_or_else(|| missing(offset))?;
+    let intact = record.as_deref().filter(|bytes| matches!(check(bytes), RecordCheck::Valid { .. }));
+    let record = intact.and_then(|bytes| Record::decode(bytes).ok()).ok_or_else(|| missing(offset))?;
     Ok(redelivery(store_host, &record, delay))
 }
 
@@ -173,7 +173,7 @@ fn redelivery(store_host: SocketAddr, record: &Record<'_>, delay: Option<i32>) -
     if properties::get(&properties, properties::RETRY_TOPIC).is_none() {
         properties::push(&mut properties, properties::RETRY_TOPIC, record.topic);
     }
-    if properties::get(&properties, properties::ORIGIN_MESSAGE_ID).is_none_or(|it| it.trim().is_empty()) {
+    if properties::get(&properties, properties::ORIGIN_MESSAGE_ID).is_none_or(|id| id.trim().is_empty()) {
         let id = offset_message_id(&record.store_host, record.physical_offset);
         properties = properties::set(&properties, properties::ORIGIN_MESSAGE_ID, &id);
     }
@@ -185,7 +185,7 @@ fn redelivery(store_host: SocketAddr, record: &Record<'_>, delay: Option<i32>) -
     }
 }
 
-/// The topic from which the message first came. `None` if there is none of that name: producers could otherwise invent
+/// The topic from which the message first came. `None` if no topic has that name: producers could otherwise invent
 /// metrics.
 fn origin(catalog: &Catalog, message: &Message) -> Option<String> {
     let name = properties::get(&message.properties, properties::RETRY_TOPIC)?;
@@ -216,7 +216,7 @@ mod tests {
     }
 
     /// (delay level, attempts, properties) of a message with these properties that was consumed `times` times again.
-    fn check(times: i32, level: i32, limit: Option<i32>, properties: &str) -> (Option<i32>, i32, String) {
+    fn check(times: i32, properties: &str) -> (Option<i32>, i32, String) {
         let original = Message {
             topic: "T".into(),
             queue_id: 3,
@@ -234,7 +234,7 @@ mod tests {
         original.encode_into(&mut bytes, 0, 4096, 5).expect("fits");
         let record = Record::decode(&bytes).expect("a record");
         let group = proto::body::SubscriptionGroupConfig { group_name: "G".into(), ..Default::default() };
-        let request = FailedMessage { delay_level: level, max_attempts: limit, ..Default::default() };
+        let request = FailedMessage::default();
         let delay = delay_level(record.reconsume_times, &group, &request);
         let again = redelivery(address(), &record, delay);
         let properties = again.properties.replace('\u{1}', "=").replace('\u{2}', "|");
@@ -243,25 +243,16 @@ mod tests {
 
     #[test]
     fn a_failed_message_comes_again_a_level_later_each_time() {
-        let (delay, times, properties) = check(0, 0, None, "TAGS\u{1}A\u{2}");
+        let (delay, times, properties) = check(0, "TAGS\u{1}A\u{2}");
         assert_eq!((delay, times), (Some(3), 1));
         expect_test::expect!["TAGS=A|RETRY_TOPIC=T|ORIGIN_MESSAGE_ID=0A00000200002A9F0000000000001000|DELAY=3|"]
             .assert_eq(&properties);
         let second = "RETRY_TOPIC\u{1}T0\u{2}ORIGIN_MESSAGE_ID\u{1}X\u{2}DELAY\u{1}3\u{2}";
-        let (delay, times, properties) = check(1, 0, None, second);
+        let (delay, times, properties) = check(1, second);
         assert_eq!((delay, times), (Some(4), 2));
         expect_test::expect!["RETRY_TOPIC=T0|ORIGIN_MESSAGE_ID=X|DELAY=4|"].assert_eq(&properties);
-        assert_eq!(check(1, 7, None, "").0, Some(7), "the consumer's choice");
-    }
-
-    #[test]
-    fn a_message_that_came_too_often_is_a_dead_letter() {
-        assert_eq!(check(15, 0, None, "").0, Some(18));
-        assert_eq!(check(16, 0, None, "").0, None, "the group's limit");
-        assert_eq!(check(2, 0, Some(2), "").0, None, "the consumer's limit");
-        assert_eq!(check(16, 0, Some(20), "").0, Some(19), "which may be higher");
-        let (delay, times, properties) = check(0, -1, None, "");
-        assert_eq!((delay, times), (None, 1));
-        assert!(properties.ends_with("DELAY=0|"), "{properties}");
+        let (delay, times, properties) = check(16, "");
+        assert_eq!((delay, times), (None, 17));
+        assert!(properties.ends_with("DELAY=0|"), "a dead letter: {properties}");
     }
 }

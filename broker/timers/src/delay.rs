@@ -11,7 +11,7 @@
 mod level;
 pub(crate) mod message;
 
-pub(crate) use crate::due::{deliver, with_scheduled};
+use crate::due::{deliver, with_scheduled};
 
 use crate::{Master, Timers};
 use level::Next;
@@ -19,7 +19,9 @@ use node::clock::wall_ms;
 use node::log_limiter::LogLimiter;
 use proto::queue_entry::QueueEntry;
 use proto::topic::SCHEDULE_TOPIC;
-use queues::{Append, AppendError, Appends, Delivery, LogOffset, QueueState, RETRY, Replica, Writer, log_position};
+use queues::{
+    Append, AppendError, Appends, Delivery, LogOffset, Queue, QueueState, RETRY, Replica, Writer, log_position,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +50,8 @@ impl Levels {
     fn highest(&mut self, replica: &Replica) -> i32 {
         if self.highest.is_none() && replica.has_caught_up() {
             let queues = replica.queues.local_queues().into_iter();
-            self.highest = queues.filter(|it| &*it.0 == SCHEDULE_TOPIC).map(|it| it.1 + 1).max().or(Some(0));
+            self.highest =
+                queues.filter(|(topic, _)| &**topic == SCHEDULE_TOPIC).map(|(_, id)| id + 1).max().or(Some(0));
         }
         self.highest.unwrap_or(0).max(replica.delay_levels.max())
     }
@@ -94,7 +97,7 @@ impl Delivery for Levels {
             self.delivered.insert(level);
         }
         let max_pause = if batch.failed { RETRY } else { SCAN_INTERVAL };
-        batch.wait.map_or(max_pause, |it| it.min(max_pause))
+        batch.wait.map_or(max_pause, |wait| wait.min(max_pause))
     }
 }
 
@@ -102,23 +105,24 @@ impl Delivery for Levels {
 /// may be longer than `fileReservedTime`.
 pub fn first_delayed_position(replica: &Replica) -> LogOffset {
     let of_level = |queue_id: i32| {
-        let (min, _) = replica.queues.get(SCHEDULE_TOPIC, queue_id).bounds().unwrap_or_default();
+        let queue = replica.queues.get(SCHEDULE_TOPIC, queue_id);
+        let (min, _) = queue.bounds().unwrap_or_default();
         let delivered = replica.catalog.delay_offset(queue_id + 1);
-        log_position(replica.queues.get(SCHEDULE_TOPIC, queue_id).local_entries(delivered.max(min), BATCH))
+        log_position(queue.local_entries(delivered.max(min), BATCH))
     };
     replica.queues.local_ids(SCHEDULE_TOPIC).into_iter().map(of_level).min().unwrap_or(LogOffset::MAX)
 }
 
 /// Appends the due messages of one level, in the order of its queue.
 fn append_due(replica: &Replica, writer: &Writer, level: i32, delay: i64, own: &Levels, batch: &mut Batch) {
-    let queue_id = level - 1;
+    let queue = replica.queues.get(SCHEDULE_TOPIC, level - 1);
     // Before the bounds: they are complete only if the queues were before.
     let queues = if replica.has_caught_up() { QueueState::Complete } else { QueueState::Growing };
-    let bounds = replica.queues.get(SCHEDULE_TOPIC, queue_id).bounds();
+    let bounds = queue.bounds();
     let at = replica.catalog.delay_offset(level);
     let unread = match own.delivered.contains(&level) {
         true => None,
-        false => replica.first_appended(SCHEDULE_TOPIC, queue_id, at),
+        false => replica.first_appended(SCHEDULE_TOPIC, level - 1, at),
     };
     let from = match level::next(at, bounds, queues, unread) {
         Next::From(from) => from,
@@ -129,19 +133,18 @@ fn append_due(replica: &Replica, writer: &Writer, level: i32, delay: i64, own: &
         }
         Next::Nothing => return,
     };
-    let entries = match replica.queues.get(SCHEDULE_TOPIC, queue_id).local_entries(from, BATCH) {
+    let entries = match queue.local_entries(from, BATCH) {
         Ok(entries) => entries,
         Err(error) => return fail(batch, level, &error),
     };
     let (mut next, mut bytes, now) = (from, 0, wall_ms());
     for entry in entries {
-        let wait =
-            level::wait(now, entry.tags_code, delay, || replica.queues.get(SCHEDULE_TOPIC, queue_id).local_time(next));
+        let wait = level::wait(now, entry.tags_code, delay, || queue.local_time(next));
         if wait > 0 && !entry.is_pre_blank() {
             batch.wait = Some(Duration::from_millis(wait).min(batch.wait.unwrap_or(Duration::MAX)));
             break;
         }
-        match append(replica, writer, queue_id, next, &entry) {
+        match append(replica, writer, queue, next, &entry) {
             Ok(Some(append)) => {
                 batch.appends.add(append);
                 batch.messages += 1;
@@ -174,15 +177,12 @@ fn fail(batch: &mut Batch, level: i32, error: &dyn std::error::Error) {
 fn append(
     replica: &Replica,
     writer: &Writer,
-    queue_id: i32,
+    queue: Queue<'_>,
     offset: i64,
     entry: &QueueEntry,
 ) -> Result<Option<Append>, AppendError> {
     if entry.is_pre_blank() {
         return Ok(None);
     }
-    Ok(with_scheduled(replica.queues.get(SCHEDULE_TOPIC, queue_id), offset, entry, |message| {
-        deliver(replica, writer, message)
-    })?
-    .flatten())
+    Ok(with_scheduled(queue, offset, entry, |message| deliver(replica, writer, message))?.flatten())
 }

@@ -34,8 +34,8 @@ pub(crate) fn with_scheduled<T>(
 }
 
 /// Appends a message that has waited to its real topic. A slave that acts for its master passes it on, and returns
-/// `None`. A message whose topic was deleted is parked while that can be undone. After that it is skipped, as is one
-/// that can never be delivered, which returns `None` too.
+/// `None`. A message whose topic was deleted is parked while that can be undone. After that it is skipped, as is a
+/// message that can never be delivered, which returns `None` too.
 pub(crate) fn deliver(
     replica: &Replica,
     writer: &Writer,
@@ -69,7 +69,7 @@ pub(crate) fn deliver(
 /// with the others of its key until consumers get it, too.
 pub fn in_present_queue(catalog: &Catalog, message: Message) -> Message {
     let settings = catalog.settings();
-    let queues = settings.topics.config(&message.topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
+    let queues = settings.topics.config(&message.topic).map(|config| (config.read_queue_nums, config.write_queue_nums));
     let queue_id = match queues {
         Some((read, write)) if message.queue_id >= read.max(write) => message.queue_id % read.max(1),
         _ => message.queue_id,

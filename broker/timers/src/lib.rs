@@ -50,6 +50,7 @@ pub struct Timers {
     has_rocketmqs_progress: AtomicBool,
 }
 
+/// The timers of one mastership.
 struct Master {
     mastership: Arc<Mastership>,
     schedule: Mutex<Schedule>,
@@ -99,7 +100,7 @@ impl Timers {
         self.has_rocketmq.store(true, Ordering::Relaxed);
     }
 
-    /// This process has taken the progress of a RocketMQ master. One without timers has none to give.
+    /// This process has taken the progress of a RocketMQ master. A master without timers has none to give.
     pub fn note_rocketmqs_progress(&self) {
         self.has_rocketmqs_progress.store(true, Ordering::Relaxed);
     }

@@ -15,7 +15,8 @@ pub fn is_orphan(replica: &Replica, record: &Record<'_>) -> Result<bool, AppendE
     }
     let undeleted = settings.topics.deleted().undeleted.get(topic);
     let is_undone = |original: &str| undeleted.zip(original.parse().ok()).is_some_and(|(it, at)| it.from <= at);
-    let is_marked = properties::get(record.properties, properties::TOPIC_DELETED).is_some_and(|it| !is_undone(it));
+    let is_marked =
+        properties::get(record.properties, properties::TOPIC_DELETED).is_some_and(|original| !is_undone(original));
     Ok(is_marked || LogOffset::of(record) < replica.log.deleted_below(topic))
 }
 

@@ -18,37 +18,38 @@ use std::net::SocketAddr;
 const SOON_MS: i64 = 60_000;
 
 impl Timers {
-    /// Returns the id of the message. After [`OperationError::NotMaster`] the next master can repeat this.
+    /// Returns the id of the message. After [`OperationError::NotMaster`] the next master can retry this.
     pub async fn recall(&self, topic: &str, handle: &str, born_host: SocketAddr) -> Result<String, OperationError> {
-        let handle = check(&self.replica.catalog, &self.replica.live(), topic, handle)?;
-        self.replica.when_released().await?;
-        let master = self.master.get().ok_or_else(|| self.replica.not_master())?;
+        let replica = &self.replica;
+        let handle = check(&replica.catalog, &replica.live(), topic, handle)?;
+        replica.when_released().await?;
+        let master = self.master.get().ok_or_else(|| replica.not_master())?;
         let writer = &master.mastership.writer;
         let (now, key) = (wall_ms(), &message::recalled_key(&handle.topic, &handle.unique_key));
-        let latest = now.saturating_add(self.replica.live().longest_timer_s().saturating_mul(1000));
-        if self.replica.catalog.timers(|timers| timers.may_have_delivered(handle.due, latest)) {
+        let latest = now.saturating_add(replica.live().longest_timer_s().saturating_mul(1000));
+        if replica.catalog.timers(|timers| timers.may_have_delivered(handle.due, latest)) {
             return Err(early());
         }
         let is_soon = handle.due - now < SOON_MS;
         if is_soon {
             master.schedule.lock().recall(key, handle.due).map_err(not_recalled)?;
         }
-        let append = writer
-            .append(&[message::recall_message(&handle, born_host, self.replica.store_host, now)])
-            .map_err(|error| {
+        let append = writer.append(&[message::recall_message(&handle, born_host, replica.store_host, now)]).map_err(
+            |error| {
                 master.schedule.lock().ended.take_back(key, handle.due);
                 match error {
-                    AppendError::NotNow(_) if writer.is_superseded() => self.replica.not_master(),
+                    AppendError::NotNow(_) if writer.is_superseded() => replica.not_master(),
                     error => OperationError::Failed(format!("recall failed, execute error: {error}")),
                 }
-            })?;
+            },
+        )?;
         match writer.confirmed(append).await {
             Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(handle.unique_key),
             Ack::Timeout => {
                 let remark = "the message is recalled here, but the slaves do not have the recall yet; try again";
                 Err(OperationError::Failed(remark.into()))
             }
-            Ack::Deposed => Err(self.replica.not_master()),
+            Ack::Deposed => Err(replica.not_master()),
         }
     }
 }

@@ -11,7 +11,7 @@
 
 mod advance;
 mod delivery;
-pub(super) mod message;
+pub(crate) mod message;
 pub(crate) mod schedule;
 
 use crate::{Master, Timers};
@@ -27,7 +27,7 @@ use proto::properties;
 use proto::queue_entry::QueueEntry;
 use proto::timer::{TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
-use queues::{AppendError, Delivery, LogOffset, RETRY, Replica, StoreError};
+use queues::{AppendError, Delivery, LogOffset, Queue, RETRY, Replica, StoreError};
 use schedule::Progress;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -108,6 +108,11 @@ impl Timers {
     }
 }
 
+/// The only queue of the timer topic.
+fn queue(replica: &Replica) -> Queue<'_> {
+    replica.queues.get(TIMER_TOPIC, 0)
+}
+
 fn log(error: &TimerError) {
     ERRORS.log(|_| tracing::warn!(%error, "timers wait until the broker can go on with them"));
 }
@@ -117,9 +122,9 @@ impl Reading {
     fn begin(&mut self, replica: &Replica, master: &Master) {
         let known = replica.catalog.timers(|timers| timers.clone());
         // Only the progress of an earlier mastership can be beyond timers that this one has appended.
-        let resume_at = |known: Option<i64>| match known.filter(|_| self.has_published) {
-            Some(own) => own.max(replica.resume_at(TIMER_TOPIC, 0, None)),
-            None => replica.resume_at(TIMER_TOPIC, 0, known),
+        let resume_at = |known: Option<i64>| match known {
+            Some(own) if self.has_published => own.max(replica.resume_at(TIMER_TOPIC, 0, None)),
+            _ => replica.resume_at(TIMER_TOPIC, 0, known),
         };
         let read_to = resume_at(Some(known.read_to));
         let first_open = resume_at(known.first_open).min(read_to);
@@ -161,7 +166,7 @@ async fn round(timers: &Arc<Timers>, master: &Arc<Master>, reading: &mut Reading
             },
             Ok(_) => {}
             Err(TimerError::Deposed) => return Err(TimerError::Deposed),
-            // Timers that are due do not wait for one that cannot be moved.
+            // Timers that are due do not wait for a timer that cannot be moved.
             Err(error) => log(&error),
         }
     }
@@ -173,7 +178,7 @@ fn pause(master: &Master, reading: &Reading) -> Duration {
     let mut schedule = master.schedule.lock();
     let Progress { read_to, first_open, .. } = schedule.progress();
     let due = schedule.next_due().map(|due| Duration::from_millis(due.saturating_sub(wall_ms()).max(0) as u64));
-    let advance = reading.advance_at.map_or(Duration::ZERO, |it| it.saturating_duration_since(Instant::now()));
+    let advance = reading.advance_at.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()));
     let max_pause = if first_open < read_to { advance } else { Duration::MAX };
     due.unwrap_or(max_pause).min(max_pause)
 }
@@ -181,7 +186,7 @@ fn pause(master: &Master, reading: &Reading) -> Duration {
 /// Reads a part of the queue's new entries, and a part of those that are to be read again. Returns whether none are
 /// left of those that were there when the call began.
 async fn read_on(timers: &Arc<Timers>, master: &Master, reading: &mut Reading) -> Result<bool, TimerError> {
-    let (min, end) = timers.replica.queues.get(TIMER_TOPIC, 0).bounds().unwrap_or_default();
+    let (min, end) = queue(&timers.replica).bounds().unwrap_or_default();
     let (again, next) = {
         let mut schedule = master.schedule.lock();
         (schedule.again(min), schedule.next(min))
@@ -203,8 +208,7 @@ async fn read_part(
         return Ok(true);
     }
     let from = offsets.start;
-    let entries =
-        timers.replica.queues.get(TIMER_TOPIC, 0).local_entries(from, (offsets.end - from).min(BATCH as i64))?;
+    let entries = queue(&timers.replica).local_entries(from, (offsets.end - from).min(BATCH as i64))?;
     let to = from + entries.len() as i64;
     let (reader, uncounted) = (timers.replica.clone(), reading.uncounted);
     // Old messages come from the disk.
@@ -214,7 +218,7 @@ async fn read_part(
     reading.uncounted = uncounted.max(to);
     {
         let mut schedule = master.schedule.lock();
-        ranks.into_iter().zip(from..).for_each(|it| schedule.on_entry(it));
+        ranks.into_iter().zip(from..).for_each(|ranked| schedule.on_entry(ranked));
     }
     publish(&timers.replica.catalog, master, &arrived, &Counts::default());
     Ok(to == from || to >= offsets.end)
@@ -232,7 +236,7 @@ fn read(
         let rank = rank(replica, entry)?;
         if offset >= uncounted && rank.kind() == TimerKind::Timer {
             let record = replica.log.intact_record_at(LogOffset::of_entry(entry))?;
-            arrived.count(record.as_deref().and_then(|it| Record::decode(it).ok()).as_ref());
+            arrived.count(record.as_deref().and_then(|bytes| Record::decode(bytes).ok()).as_ref());
         }
         ranks.push(rank);
     }
@@ -246,8 +250,8 @@ fn rank(replica: &Replica, entry: &QueueEntry) -> Result<TimerRank, StoreError> 
         return Ok(rank);
     }
     let record = if entry.is_pre_blank() { None } else { replica.log.intact_record_at(LogOffset::of_entry(entry))? };
-    let record = record.as_deref().and_then(|it| Record::decode(it).ok());
-    Ok(record.and_then(|it| TimerRank::of_message(it.properties)).unwrap_or_default())
+    let record = record.as_deref().and_then(|bytes| Record::decode(bytes).ok());
+    Ok(record.and_then(|record| TimerRank::of_message(record.properties)).unwrap_or_default())
 }
 
 /// Timers and their bytes, for each real topic.

@@ -18,34 +18,34 @@ impl Topics {
     /// small to acknowledge a message refuses changes too. After [`ChangeError::NotReplicated`] the change is applied
     /// here, but may not survive a change of the master.
     pub async fn change(&self, changes: Vec<Change>) -> Result<Applied, ChangeError> {
+        let replica = &self.replica;
         if !changes.is_empty() {
-            self.replica.check_size_of_set()?;
+            replica.check_size_of_set()?;
         }
-        let mut versions = self.replica.catalog.versions();
-        if let Some(mastership) = self.replica.own_mastership() {
+        let mut versions = replica.catalog.versions();
+        if let Some(mastership) = replica.own_mastership() {
             self.until_tables_are_adopted(&mastership).await;
         }
-        let (readers, changes) =
-            (holds::returning_readers(&self.replica, &changes), holds::with_holds(&self.replica, changes));
+        let (readers, changes) = (holds::returning_readers(replica, &changes), holds::with_holds(replica, changes));
         let deleted_by = tokio::time::Instant::now() + DELETION;
         let applied = loop {
             let known = versions.borrow_and_update().settings;
-            match self.replica.catalog.change(changes.clone()).await {
+            match replica.catalog.change(changes.clone()).await {
                 // This replica has become the master since.
-                Err(CatalogError::NotMaster) if self.replica.is_master() => {
+                Err(CatalogError::NotMaster) if replica.is_master() => {
                     let adopted = tokio::time::timeout(TAKEOVER, versions.changed()).await;
                     adopted.map_err(|_| CatalogError::NotMaster)?.map_err(|_| CatalogError::Stopped)?;
                 }
                 Err(CatalogError::BeingDeleted(topic)) => {
                     // Offsets change all the time, and end no deletion.
-                    let changed = async { versions.wait_for(|it| it.settings != known).await.map(drop) };
+                    let changed = async { versions.wait_for(|version| version.settings != known).await.map(drop) };
                     let changed = tokio::time::timeout_at(deleted_by, changed).await;
                     changed.map_err(|_| CatalogError::BeingDeleted(topic))?.map_err(|_| CatalogError::Stopped)?;
                 }
                 applied => break applied?,
             }
         };
-        let mastership = self.replica.mastership().ok_or(NotReplicated::Deposed)?;
+        let mastership = replica.mastership().ok_or(NotReplicated::Deposed)?;
         holds::resume(self, readers);
         mastership.tables.publish();
         self.note_for_declaration(&changes, applied);
@@ -54,9 +54,9 @@ impl Topics {
         }
         // A change without effect waits too. An earlier attempt may have made it, and its replication may still be
         // under way.
-        if !self.replica.catalog.is_replicated(applied.version.settings) || applied.touched.any() {
+        if !replica.catalog.is_replicated(applied.version.settings) || applied.touched.any() {
             mastership.tables.replicated(applied.version).await?;
-            self.replica.catalog.set_replicated(applied.version);
+            replica.catalog.set_replicated(applied.version);
         }
         Ok(applied)
     }
@@ -83,19 +83,19 @@ impl Topics {
     /// The last master may have passed a new topic on to this replica alone. But a queue with a message has passed this
     /// check before, so sends to it do not wait until the slaves have a new master's settings.
     pub fn is_queue_replicated(&self, topic: &str, queue_id: i32, created: u64) -> bool {
-        let epoch = self.replica.role.borrow().master_epoch;
-        let has_message = || self.replica.queues.get(topic, queue_id).bounds().is_some_and(|(min, end)| min < end);
-        self.replica.catalog.is_replicated(created)
-            && (self.replica.catalog.is_inheritance_replicated(epoch) || has_message())
+        let replica = &self.replica;
+        let epoch = replica.role.borrow().master_epoch;
+        let has_message = || replica.queues.get(topic, queue_id).bounds().is_some_and(|(min, end)| min < end);
+        replica.catalog.is_replicated(created) && (replica.catalog.is_inheritance_replicated(epoch) || has_message())
     }
 
-    /// Neither needs the slaves nor waits for them, unlike [`Topics::change`]. It is for changes that follow from the
+    /// Neither needs the slaves nor waits for them, unlike [`Topics::change`]. This is for changes that follow from the
     /// configuration or the declaration, which must also hold while other replicas are down. A slave changes nothing.
     pub async fn change_locally(&self, changes: Vec<Change>) -> Result<(), CatalogError> {
-        let Some(mastership) = self.replica.own_mastership().filter(|_| !changes.is_empty()) else { return Ok(()) };
-        let (readers, changes) =
-            (holds::returning_readers(&self.replica, &changes), holds::with_holds(&self.replica, changes));
-        let applied = self.replica.catalog.change(changes.clone()).await?;
+        let replica = &self.replica;
+        let (Some(mastership), false) = (replica.own_mastership(), changes.is_empty()) else { return Ok(()) };
+        let (readers, changes) = (holds::returning_readers(replica, &changes), holds::with_holds(replica, changes));
+        let applied = replica.catalog.change(changes.clone()).await?;
         holds::resume(self, readers);
         mastership.tables.publish();
         self.note_for_declaration(&changes, applied);

@@ -34,12 +34,12 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(250);
 
 static FAILED: LogLimiter = LogLimiter::new();
 
-/// What a mastership has for this.
+/// What a mastership needs to keep its tables and the declaration in step.
 pub(crate) struct Declarer {
     mastership: Arc<Mastership>,
     /// Held from a decision until its entries are in the copy.
     link: tokio::sync::Mutex<Link>,
-    /// In these the tables and the declaration may differ.
+    /// The keys in which the tables and the declaration may differ.
     unsettled: Mutex<BTreeSet<Key>>,
     /// The controllers have entries that the copy lacks.
     is_behind: AtomicBool,
@@ -73,13 +73,6 @@ impl Declarer {
     }
 }
 
-/// Each set has its own system topics, retries and dead letters.
-pub fn is_declarable(config: &Config, topic: &str) -> bool {
-    let cluster = &config.broker_cluster_name;
-    let is_the_sets = topic == cluster || topic == config.broker_name || topic == reply_topic(cluster);
-    !is_the_sets && !is_system_topic(topic) && group_of(topic).is_none()
-}
-
 impl Topics {
     pub async fn reconcile(self: &Arc<Self>, stop: CancellationToken) {
         let lead = |declarer: Arc<Declarer>| async move {
@@ -93,6 +86,13 @@ impl Topics {
         };
         stop.run_until_cancelled(all_masterships).await;
     }
+}
+
+/// Each set has its own system topics, retries and dead letters.
+pub fn is_declarable(config: &Config, topic: &str) -> bool {
+    let cluster = &config.broker_cluster_name;
+    let is_the_sets = topic == cluster || topic == config.broker_name || topic == reply_topic(cluster);
+    !is_the_sets && !is_system_topic(topic) && group_of(topic).is_none()
 }
 
 async fn work(topics: &Arc<Topics>, declarer: &Declarer) {

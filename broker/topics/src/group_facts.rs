@@ -33,9 +33,9 @@ async fn note_differences(topics: &Topics) {
         topics.groups.until_filters_differ().await;
         let settings = topics.replica.catalog.settings().clone();
         let differs = |name: &str| topics.groups.clients().consumers(name).is_some_and(|it| it.differs());
-        let groups = settings.groups.iter().filter(|it| !it.filters_differ && differs(&it.group_name));
+        let groups = settings.groups.iter().filter(|group| !group.filters_differ && differs(&group.group_name));
         let changes =
-            Vec::from_iter(groups.map(|it| Change::NoteGroup(it.group_name.clone(), GroupFact::FiltersDiffer)));
+            Vec::from_iter(groups.map(|group| Change::NoteGroup(group.group_name.clone(), GroupFact::FiltersDiffer)));
         if !changes.is_empty() {
             // After a failure the next read notifies again.
             let _is_changed = topics.change(changes).await;
@@ -51,7 +51,7 @@ pub struct GroupFacts(BTreeSet<(String, GroupFact)>);
 impl GroupFacts {
     pub async fn poll(&mut self, topics: &Topics) {
         let settings = topics.replica.catalog.settings().clone();
-        let groups = settings.groups.iter().filter(|_| topics.replica.is_master());
+        let groups = topics.replica.is_master().then(|| settings.groups.iter()).into_iter().flatten();
         let seen = groups.flat_map(|group| unnoted(topics, group).map(|fact| (group.group_name.clone(), fact)));
         let before = std::mem::replace(&mut self.0, seen.collect());
         let lasting = self.0.intersection(&before).map(|(group, fact)| Change::NoteGroup(group.clone(), *fact));

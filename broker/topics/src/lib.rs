@@ -15,7 +15,7 @@ mod deletion;
 mod group_facts;
 mod holds;
 mod on_demand;
-pub mod unread;
+mod unread;
 
 pub use creations::CreationKind;
 pub use declaration::is_declarable;

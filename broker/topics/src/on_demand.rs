@@ -19,32 +19,18 @@ static NOT_CREATED: LogLimiter = LogLimiter::new();
 impl Topics {
     /// The change that creates a group on its first use, or `None` if the group exists or must be created by hand.
     pub fn group_to_create(&self, from: IpAddr, group: &str) -> Result<Option<Change>, OperationError> {
-        let is_known = self.replica.catalog.settings().groups.get(group).is_some();
-        if is_known || !self.replica.is_master() || !self.replica.live().auto_create_subscription_group {
+        let replica = &self.replica;
+        let is_known = replica.catalog.settings().groups.get(group).is_some();
+        if is_known || !replica.is_master() || !replica.live().auto_create_subscription_group {
             return Ok(None);
         }
         validate_group(group).map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
-        check_group_name(&self.replica, group)?;
+        check_group_name(replica, group)?;
         self.may_create(from, CreationKind::Group, group)
             .map_err(|error| OperationError::GroupNotCreated(error.to_string()))?;
         Ok(Some(Change::CreateGroup(catalog::groups::auto_created(group))))
     }
-}
 
-/// Refuses a group whose retry topic is for the pops of another group here. See [`retry_topics`].
-pub fn check_group_name(replica: &Replica, group: &str) -> Result<(), OperationError> {
-    let (settings, retry) = (replica.catalog.settings(), retry_topic(group));
-    // A group that was deleted by mistake still has its offsets.
-    let is_new = || settings.groups.get(group).is_none() && !replica.catalog.has_offsets(group, &retry);
-    let has_popped = |other: &&str| is_new() && replica.catalog.has_offsets(other, &retry);
-    let unrecorded = || retry_topics::popping_groups(&settings, &retry).find(has_popped);
-    let Some(owner) = retry_topics::recorded_owner(&settings, &retry).or_else(unrecorded) else { return Ok(()) };
-    Err(OperationError::GroupNotCreated(format!(
-        "the retry topic {retry} belongs to group {owner}: give group {group} another name"
-    )))
-}
-
-impl Topics {
     /// Whether this client may create one more topic or group by naming it.
     pub fn may_create(&self, from: IpAddr, kind: CreationKind, name: &str) -> Result<(), TooMany> {
         if !self.replica.is_master() {
@@ -79,7 +65,10 @@ impl Topics {
         let name = topic.topic_name.clone();
         let known = {
             let settings = self.replica.catalog.settings();
-            settings.topics.get(&name).map(|it| (it.config.perm, self.is_queue_replicated(&name, 0, it.created)))
+            settings
+                .topics
+                .get(&name)
+                .map(|topic| (topic.config.perm, self.is_queue_replicated(&name, 0, topic.created)))
         };
         if known.is_some_and(|(perm, _)| !perm::is_writeable(perm)) {
             return Err(OperationError::Forbidden(format!("the topic[{name}] sending message is forbidden")));
@@ -89,4 +78,17 @@ impl Topics {
         }
         self.change(vec![Change::CreateTopic(topic)]).await.map(drop).map_err(OperationError::from)
     }
+}
+
+/// Refuses a group whose retry topic is for the pops of another group here. See [`retry_topics`].
+pub fn check_group_name(replica: &Replica, group: &str) -> Result<(), OperationError> {
+    let (settings, retry) = (replica.catalog.settings(), retry_topic(group));
+    // A group that was deleted by mistake still has its offsets.
+    let is_new = || settings.groups.get(group).is_none() && !replica.catalog.has_offsets(group, &retry);
+    let has_popped = |other: &&str| is_new() && replica.catalog.has_offsets(other, &retry);
+    let unrecorded = || retry_topics::popping_groups(&settings, &retry).find(has_popped);
+    let Some(owner) = retry_topics::recorded_owner(&settings, &retry).or_else(unrecorded) else { return Ok(()) };
+    Err(OperationError::GroupNotCreated(format!(
+        "the retry topic {retry} belongs to group {owner}: give group {group} another name"
+    )))
 }

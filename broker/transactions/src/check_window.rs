@@ -1,4 +1,4 @@
-//! Limits the checks that a producer has not answered yet. Pure.
+//! Limits the checks to which a producer has not responded yet. Pure.
 //!
 //! A Java producer queues 2,000 checks (`checkRequestHoldMax`), and drops the rest. The same transactions would be
 //! dropped in each round, and never be decided. For the same reason those go first that were asked about least.
@@ -21,9 +21,9 @@ struct Check {
     sent: Millis,
 }
 
-/// The unanswered checks, by producer group and connection.
+/// The outstanding checks, by producer group and connection.
 #[derive(Debug, Default)]
-pub(super) struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, Producer>>);
+pub(crate) struct CheckWindow(BTreeMap<Arc<str>, BTreeMap<ConnectionId, Producer>>);
 
 #[derive(Debug, Default)]
 struct Producer {
@@ -34,7 +34,7 @@ struct Producer {
 
 impl CheckWindow {
     /// Notes a check that is about to be sent. Returns false if the producer has too many, or others go first.
-    pub(super) fn admit(&mut self, due: &Due, producer: ConnectionId, now: Millis) -> bool {
+    pub(crate) fn admit(&mut self, due: &Due, producer: ConnectionId, now: Millis) -> bool {
         let Producer { checks, waiting } =
             self.0.entry(due.producer_group.clone()).or_default().entry(producer).or_default();
         if waiting.is_some_and(|(fewest, _)| due.checks_sent > fewest) {
@@ -50,18 +50,20 @@ impl CheckWindow {
 
     /// Ends a check. Its response may come on another connection, such as that of a slave. Returns whether there was
     /// such a check.
-    pub(super) fn end(&mut self, group: &str, half_offset: i64) -> bool {
-        let mut producers = self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut).map(|it| &mut it.checks);
+    pub(crate) fn end(&mut self, group: &str, half_offset: i64) -> bool {
+        let mut producers =
+            self.0.get_mut(group).into_iter().flat_map(BTreeMap::values_mut).map(|transaction| &mut transaction.checks);
         producers
-            .find_map(|checks| checks.remove(checks.iter().position(|it| it.half_offset == half_offset)?))
+            .find_map(|checks| checks.remove(checks.iter().position(|check| check.half_offset == half_offset)?))
             .is_some()
     }
 
-    /// Forgets the checks that were sent before `time`. Their producer may have ended, and some never answer "unknown".
-    pub(super) fn expire(&mut self, time: Millis) {
+    /// Forgets the checks that were sent before `time`. Their producer may have ended, and some never respond with
+    /// "unknown".
+    pub(crate) fn expire(&mut self, time: Millis) {
         self.0.retain(|_, producers| {
             producers.retain(|_, Producer { checks, waiting }| {
-                checks.drain(..checks.partition_point(|it| it.sent < time));
+                checks.drain(..checks.partition_point(|check| check.sent < time));
                 waiting.take_if(|(_, since)| *since + CLAIM_LASTS < time);
                 !checks.is_empty() || waiting.is_some()
             });
@@ -72,8 +74,8 @@ impl CheckWindow {
 
 #[cfg(test)]
 mod tests {
-    use super::super::open::Step;
     use super::*;
+    use crate::open::Step;
 
     fn due(half_offset: i64, checks_sent: u32) -> Due {
         let (topic, producer_group) = ("T".into(), "g".into());
@@ -89,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_gets_more_checks_after_an_answer_or_after_a_while() {
+    fn a_producer_gets_more_checks_after_a_response_or_after_a_while() {
         let (mut window, slow, other) = (CheckWindow::default(), 1, 2);
         assert_eq!([10, 11, 12].map(|it| window.admit(&due(it, 0), slow, 5)), [true, true, false]);
         assert!(window.admit(&due(12, 0), other, 5));
@@ -101,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_that_are_never_answered_keep_no_other_transaction_waiting() {
+    fn checks_without_a_response_keep_no_other_transaction_waiting() {
         let mut window = CheckWindow::default();
         assert_eq!([(1, 5), (2, 5), (3, 9)].map(|(it, now)| window.admit(&due(it, 0), 1, now)), [true, true, false]);
         window.expire(10);

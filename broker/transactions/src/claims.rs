@@ -14,8 +14,8 @@ const MOVING_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(crate) struct Claims {
-    pub(super) open: Mutex<OpenTransactions>,
-    pub(super) outstanding: Mutex<CheckWindow>,
+    pub(crate) open: Mutex<OpenTransactions>,
+    pub(crate) outstanding: Mutex<CheckWindow>,
     /// Changes under the lock of `open`.
     phase: watch::Sender<Phase>,
 }
@@ -30,7 +30,7 @@ enum Phase {
 }
 
 impl Claims {
-    /// A producer has responded to a check, perhaps with "unknown". A repeated response does not count.
+    /// A producer has responded to a check, perhaps with "unknown". A second response does not count.
     pub(crate) fn responded(&self, producer_group: &str, half_offset: i64) {
         let was_outstanding = self.outstanding.lock().end(producer_group, half_offset);
         if was_outstanding {
@@ -70,14 +70,14 @@ impl Claims {
     /// Waits until this mastership knows what is open, or is over, but not for ever.
     pub(crate) async fn until_read(&self) {
         let mut phase = self.phase.subscribe();
-        let _late = tokio::time::timeout(LOADING_TIMEOUT, phase.wait_for(|it| *it != Phase::Reading)).await;
+        let _late = tokio::time::timeout(LOADING_TIMEOUT, phase.wait_for(|phase| *phase != Phase::Reading)).await;
     }
 
     /// Claims the end of a transaction, so that nobody else appends it. Waits until this mastership knows what is open.
     /// `None` if that takes too long. Call [`Claims::release`] if nothing is appended.
     pub(crate) async fn claim_end(&self, half_offset: i64) -> Option<Claim> {
         // Nearly all claims need no timer and no subscription.
-        if let Some(claim) = self.claim(half_offset, ClaimedFor::End).filter(|it| !matches!(it, Claim::Moving)) {
+        if let Some(claim) = self.claim(half_offset, ClaimedFor::End).filter(|claim| !matches!(claim, Claim::Moving)) {
             return Some(claim);
         }
         self.claim_in_time(|open| open.claim(half_offset, ClaimedFor::End)).await
@@ -110,7 +110,7 @@ impl Claims {
         let claimed = async {
             let mut phase = self.phase.subscribe();
             loop {
-                phase.wait_for(|it| *it == Phase::Complete).await.ok()?;
+                phase.wait_for(|phase| *phase == Phase::Complete).await.ok()?;
                 match claim() {
                     None | Some(Claim::Moving) => tokio::time::sleep(MOVING_INTERVAL).await,
                     claim => return claim,
@@ -121,7 +121,7 @@ impl Claims {
     }
 
     /// `None` if this mastership is over, or does not know yet what is open.
-    pub(super) fn claim(&self, half_offset: i64, what: ClaimedFor) -> Option<Claim> {
+    pub(crate) fn claim(&self, half_offset: i64, what: ClaimedFor) -> Option<Claim> {
         let mut open = self.open.lock();
         self.is_complete().then(|| open.claim(half_offset, what))
     }
@@ -138,14 +138,14 @@ impl Claims {
     }
 
     /// A mastership begins to read the half queue and the op queue at these offsets.
-    pub(super) fn begin(&self, half_offset: i64, op_offset: i64) {
+    pub(crate) fn begin(&self, half_offset: i64, op_offset: i64) {
         let mut open = self.open.lock();
         self.enter(Phase::Reading);
         *open = OpenTransactions::new(half_offset, op_offset);
     }
 
     /// The mastership has read both queues to their ends. Returns the offsets from which a successor has to read.
-    pub(super) fn caught_up(&self) -> (i64, i64) {
+    pub(crate) fn caught_up(&self) -> (i64, i64) {
         let mut open = self.open.lock();
         open.caught_up();
         self.enter(Phase::Complete);
@@ -159,7 +159,7 @@ impl Claims {
     }
 
     fn enter(&self, phase: Phase) {
-        self.phase.send_if_modified(|it| *it != Phase::Over && std::mem::replace(it, phase) != phase);
+        self.phase.send_if_modified(|present| *present != Phase::Over && std::mem::replace(present, phase) != phase);
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -173,12 +173,12 @@ mod tests {
 
     #[test]
     fn a_late_task_gets_no_claim_from_a_mastership_that_is_over() {
-        let transactions = Claims::default();
-        transactions.caught_up();
-        assert!(transactions.claim(0, ClaimedFor::End).is_some());
-        transactions.close();
-        transactions.begin(0, 0);
-        transactions.caught_up();
-        assert!(transactions.claim(0, ClaimedFor::End).is_none());
+        let claims = Claims::default();
+        claims.caught_up();
+        assert!(claims.claim(0, ClaimedFor::End).is_some());
+        claims.close();
+        claims.begin(0, 0);
+        claims.caught_up();
+        assert!(claims.claim(0, ClaimedFor::End).is_none());
     }
 }

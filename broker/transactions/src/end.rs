@@ -33,9 +33,9 @@ pub struct TransactionEnd {
     pub producer_group: String,
     /// Where the half queue has the prepared message.
     pub half_offset: i64,
-    /// Where the log has it.
+    /// Where the log has the prepared message.
     pub position: LogOffset,
-    /// `None` if the producer does not know yet. It will be asked.
+    /// `None` if the producer does not know yet. A check follows.
     pub decision: Option<CommitOrRollback>,
     pub is_check_response: bool,
     pub msg_id: String,
@@ -52,17 +52,56 @@ pub enum CommitOrRollback {
 impl Transactions {
     /// Commits a prepared message, or rolls it back, also if it was given up. A transaction that has ended stays as it
     /// is: the same end succeeds again, and the other one is refused. So after [`OperationError::NotMaster`] the next
-    /// master can repeat this.
+    /// master can retry this.
     pub async fn end(&self, request: &TransactionEnd) -> Result<(), OperationError> {
+        let replica = &self.replica;
         if request.is_check_response
             && let Some(master) = self.master.get()
         {
             master.claims.responded(&request.producer_group, request.half_offset);
         }
         let Some(end) = request.decision else { return Ok(()) };
-        self.replica.when_released().await?;
-        let master = self.master.get().ok_or_else(|| self.replica.not_master())?;
-        decide(&self.replica, &master, request, end).await
+        replica.when_released().await?;
+        let master = self.master.get().ok_or_else(|| replica.not_master())?;
+        decide(replica, &master, request, end).await
+    }
+
+    /// Prepares a message again that was given up. Its producers are asked as often as before.
+    pub async fn resume_check(&self, id: &str) -> Result<(), OperationError> {
+        let replica = &self.replica;
+        let master = self.master.get();
+        let (Some(master), false) = (master, replica.config.is_fixed_slave()) else { return Err(replica.not_master()) };
+        let (claims, writer) = (&master.claims, &master.mastership.writer);
+        let failed =
+            |why: String| OperationError::Failed(format!("Put message back to {TRANS_HALF_TOPIC} failed: {why}"));
+        let missing = || failed(format!("`{id}` is no message of {TRANS_CHECK_MAX_TIME_TOPIC}"));
+        let at = LogOffset::new(parse_offset_message_id(id).ok_or_else(missing)?.1);
+        let (half, half_offset) = {
+            let record = replica.record_to_copy(at)?;
+            let record = record.as_deref().and_then(|bytes| Record::decode(bytes).ok());
+            let record = record.filter(|record| record.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
+            // A damaged body would get a new, valid checksum.
+            replica.log.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
+            if is_orphan(replica, &record).map_err(|error| failed(error.to_string()))? {
+                return Err(failed("its topic was deleted since".into()));
+            }
+            (resumed(&record), still_open_at(&record))
+        };
+        if let Some(half_offset) = half_offset {
+            let not_yet = || failed("this master still reads which transactions are open; try again".into());
+            if claims.claim_given_up(half_offset).await.ok_or_else(not_yet)? == Claim::Ended {
+                return Err(failed("the transaction was committed, rolled back or resumed since".into()));
+            }
+        }
+        let append = writer.append(&[half]).map_err(|error| {
+            half_offset.inspect(|offset| claims.release(*offset));
+            failed(error.to_string())
+        })?;
+        match writer.confirmed(append).await {
+            Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
+            Ack::Timeout => Err(failed("the slaves do not have it yet".into())),
+            Ack::Deposed => Err(replica.not_master()),
+        }
     }
 }
 
@@ -72,19 +111,19 @@ async fn decide(
     request: &TransactionEnd,
     end: CommitOrRollback,
 ) -> Result<(), OperationError> {
-    let (open, writer) = (&master.claims, &master.mastership.writer);
+    let (claims, writer) = (&master.claims, &master.mastership.writer);
     with_half(&replica.live(), replica.log.record_at(request.position), request, |_| Ok(()))?;
     let half_offset = request.half_offset;
     // The queue has a message moments after its producer's response. Most producers need not wait for that.
-    if !open.is_at(half_offset, request.position) {
+    if !claims.is_at(half_offset, request.position) {
         check_queue(replica, writer, request).await?;
     }
-    let (half_offsets, checks) = match open.claim_end(half_offset).await {
+    let (half_offsets, checks) = match claims.claim_end(half_offset).await {
         Some(Claim::Granted { half_offsets, checks }) => (half_offsets, checks),
         Some(Claim::Ended) => {
             // The request that has ended it may still wait for the slaves.
             require_confirmed(replica, writer.log_confirmed().await)?;
-            if !open.until_end_is_read(half_offset).await {
+            if !claims.until_end_is_read(half_offset).await {
                 return Err(OperationError::Unavailable("another request ends this transaction; try again".into()));
             }
             return ended_before(replica, request, end);
@@ -96,52 +135,10 @@ async fn decide(
     let append =
         with_half(&replica.live(), intact, request, |half| append(replica, writer, half, end, &half_offsets, checks));
     let append = append.inspect_err(|why| match why {
-        OperationError::Unavailable(_) => open.release_to_ask_again(half_offset),
-        _ => open.release(half_offset),
+        OperationError::Unavailable(_) => claims.release_to_ask_again(half_offset),
+        _ => claims.release(half_offset),
     })?;
     require_confirmed(replica, writer.confirmed(append).await)
-}
-
-impl Transactions {
-    /// Prepares a message again that was given up. Its producers are asked as often as before.
-    pub async fn resume_check(&self, id: &str) -> Result<(), OperationError> {
-        let master = self
-            .master
-            .get()
-            .filter(|_| !self.replica.config.is_fixed_slave())
-            .ok_or_else(|| self.replica.not_master())?;
-        let (open, writer) = (&master.claims, &master.mastership.writer);
-        let failed =
-            |why: String| OperationError::Failed(format!("Put message back to {TRANS_HALF_TOPIC} failed: {why}"));
-        let missing = || failed(format!("`{id}` is no message of {TRANS_CHECK_MAX_TIME_TOPIC}"));
-        let at = LogOffset::new(parse_offset_message_id(id).ok_or_else(missing)?.1);
-        let (half, half_offset) = {
-            let record = self.replica.record_to_copy(at)?;
-            let record = record.as_deref().and_then(|it| Record::decode(it).ok());
-            let record = record.filter(|it| it.topic == TRANS_CHECK_MAX_TIME_TOPIC).ok_or_else(missing)?;
-            // A damaged body would get a new, valid checksum.
-            self.replica.log.intact_record_at(at).map_err(|error| failed(error.to_string()))?.ok_or_else(missing)?;
-            if is_orphan(&self.replica, &record).map_err(|error| failed(error.to_string()))? {
-                return Err(failed("its topic was deleted since".into()));
-            }
-            (resumed(&record), still_open_at(&record))
-        };
-        if let Some(half_offset) = half_offset {
-            let not_yet = || failed("this master still reads which transactions are open; try again".into());
-            if open.claim_given_up(half_offset).await.ok_or_else(not_yet)? == Claim::Ended {
-                return Err(failed("the transaction was committed, rolled back or resumed since".into()));
-            }
-        }
-        let append = writer.append(&[half]).map_err(|error| {
-            half_offset.inspect(|it| open.release(*it));
-            failed(error.to_string())
-        })?;
-        match writer.confirmed(append).await {
-            Ack::Acknowledged | Ack::SlaveNotAvailable => Ok(()),
-            Ack::Timeout => Err(failed("the slaves do not have it yet".into())),
-            Ack::Deposed => Err(self.replica.not_master()),
-        }
-    }
 }
 
 fn require_confirmed(replica: &Replica, ack: Ack) -> Result<(), OperationError> {
@@ -181,17 +178,19 @@ fn ended_before(replica: &Replica, request: &TransactionEnd, end: CommitOrRollba
 /// How a transaction has ended. An op entry does not say that, so this looks for the committed message. `None` if the
 /// index cannot tell.
 fn recorded_end(replica: &Replica, half: &Record<'_>) -> Result<Option<CommitOrRollback>, OperationError> {
-    let [topic, key] = [properties::REAL_TOPIC, properties::UNIQ_KEY].map(|it| properties::get(half.properties, it));
-    let Some((topic, key)) = topic.zip(key).filter(|_| replica.config.message_index_enable) else { return Ok(None) };
+    let [topic, key] =
+        [properties::REAL_TOPIC, properties::UNIQ_KEY].map(|name| properties::get(half.properties, name));
+    let (Some(topic), Some(key), true) = (topic, key, replica.config.message_index_enable) else { return Ok(None) };
     // A half message that was moved has had several offsets, and keeps its birth.
-    let is_commit = |it: Record<'_>| {
-        it.sys_flag & sys_flag::TRANSACTION_MASK == sys_flag::TRANSACTION_COMMIT
-            && (it.prepared_transaction_offset == half.physical_offset || it.born_timestamp == half.born_timestamp)
+    let is_commit = |record: Record<'_>| {
+        record.sys_flag & sys_flag::TRANSACTION_MASK == sys_flag::TRANSACTION_COMMIT
+            && (record.prepared_transaction_offset == half.physical_offset
+                || record.born_timestamp == half.born_timestamp)
     };
     let mut has_seen_all = true;
     for topic in [topic, PARKED_TOPIC] {
         let found = replica.queues.local_by_key(topic, key, MAX_EQUAL_IDS, usize::MAX, 0..=i64::MAX)?;
-        if found.messages.iter().any(|it| Record::decode(it).is_ok_and(is_commit)) {
+        if found.messages.iter().any(|bytes| Record::decode(bytes).is_ok_and(is_commit)) {
             return Ok(Some(CommitOrRollback::Commit));
         }
         if let Some(why) = found.why_behind() {
@@ -212,7 +211,7 @@ fn given_up(request: &TransactionEnd) -> OperationError {
     OperationError::Failed(format!("the transaction has ended or was given up; {advice}"))
 }
 
-/// Checks that the half queue has the message. The request may name an offset inside another message, whose producer
+/// Checks that the half queue has the message. The request may name a position inside another message, whose producer
 /// has written there what looks like a half message.
 async fn check_queue(replica: &Replica, writer: &Writer, request: &TransactionEnd) -> Result<(), OperationError> {
     let at = request.position;
@@ -221,7 +220,7 @@ async fn check_queue(replica: &Replica, writer: &Writer, request: &TransactionEn
         return Err(unknown(replica, writer));
     }
     let entries = replica.queues.get(TRANS_HALF_TOPIC, 0).local_entries(request.half_offset, 1)?;
-    if entries.first().is_some_and(|it| LogOffset::of_entry(it) == at) {
+    if entries.first().is_some_and(|entry| LogOffset::of_entry(entry) == at) {
         return Ok(());
     }
     Err(OperationError::Failed(format!("Find prepared transaction message failed: its queue has none at {at}")))
@@ -235,7 +234,7 @@ fn with_half<T>(
     then: impl FnOnce(&Record<'_>) -> Result<T, OperationError>,
 ) -> Result<T, OperationError> {
     let record = record?;
-    then(&find(config, record.as_deref().and_then(|it| Record::decode(it).ok()), request)?)
+    then(&find(config, record.as_deref().and_then(|bytes| Record::decode(bytes).ok()), request)?)
 }
 
 /// Checks that the request names a half message, and the one that its producer has prepared.
@@ -247,7 +246,7 @@ fn find<'a>(
     let wrong = |remark: String| OperationError::Failed(remark);
     let at = request.position;
     let half = record
-        .filter(|it| it.topic == TRANS_HALF_TOPIC)
+        .filter(|record| record.topic == TRANS_HALF_TOPIC)
         .ok_or_else(|| wrong(format!("Find prepared transaction message failed: there is none at {at}")))?;
     if producer_group(half.properties) != Some(request.producer_group.as_str()) {
         let group = &request.producer_group;
@@ -275,11 +274,11 @@ fn find<'a>(
 }
 
 /// Whether the request's ids belong to another message. A producer rolls back what an old master could not replicate.
-/// The new master may have prepared another message at the same offset.
+/// The new master may have prepared another message at the same position.
 fn names_another(request: &TransactionEnd, half: &Record<'_>) -> bool {
     let Some(key) = properties::get(half.properties, properties::UNIQ_KEY) else { return false };
-    // An offset id names only the offset.
-    let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|it| it.1 == request.position.get());
+    // An offset id names only the position.
+    let is_offset_id = parse_offset_message_id(&request.msg_id).is_some_and(|id| id.1 == request.position.get());
     let ids = [(!is_offset_id).then_some(request.msg_id.as_str()), request.transaction_id.as_deref()];
     let ids: Vec<&str> = ids.into_iter().flatten().filter(|it| !it.is_empty()).collect();
     let own = [Some(key), properties::get(half.properties, properties::TRANSACTION_ID)];

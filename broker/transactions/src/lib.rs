@@ -1,5 +1,5 @@
 //! Transactional messages. A prepared message waits until its producer commits it or rolls it back. The master asks the
-//! producer if it does neither. Begin with `scan`, which asks; `end` has the responses.
+//! producer if it does neither. Begin with `scan`, which sends the checks; `end` takes the decisions.
 //!
 //! ```text
 //! send, TRAN_MSG ──▶ RMQ_SYS_TRANS_HALF_TOPIC ──commit──▶ the real topic, and RMQ_SYS_TRANS_OP_HALF_TOPIC
@@ -11,8 +11,9 @@
 //! A producer's response and the task here may end the same transaction at once. So each of them first claims it
 //! (`claims`), and appends only if the claim is granted.
 //!
-//! Only its producer ends a transaction, or the deletion of its topic. One about which producers have responded too
-//! often that they do not know is given up: it stays open without checks, and `TRANS_CHECK_MAX_TIME_TOPIC` lists it.
+//! Only its producer ends a transaction, or the deletion of its topic. A transaction about which producers have
+//! responded too often that they do not know is given up: it stays open without checks, and
+//! `TRANS_CHECK_MAX_TIME_TOPIC` lists it.
 //!
 //! A slave that acts for its master cannot end a transaction. It passes the prepared message on to another master,
 //! which asks the producer.
@@ -54,6 +55,7 @@ pub struct Transactions {
     master: WhileMaster<Master>,
 }
 
+/// The transactions of one mastership.
 struct Master {
     mastership: Arc<Mastership>,
     claims: Claims,
@@ -77,8 +79,9 @@ impl Transactions {
 
     /// The task that reads the queues of transactions, and asks producers. It ends when `stop` is cancelled.
     pub fn task(self: &Arc<Self>, stop: &CancellationToken) -> BoxFuture<'static, ()> {
-        let (own, stop) = (self.clone(), stop.clone());
-        async move { own.replica.deliver::<scan::Reading>(&own, &own.master, stop).await }.boxed()
+        let (transactions, stop) = (self.clone(), stop.clone());
+        async move { transactions.replica.deliver::<scan::Reading>(&transactions, &transactions.master, stop).await }
+            .boxed()
     }
 
     /// Whether this replica has a mastership that knows which transactions are open.

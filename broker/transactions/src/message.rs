@@ -31,18 +31,18 @@ const OF_HALF: [&str; 3] = [properties::TRANSACTION_ID, properties::REAL_TOPIC, 
 
 /// Whether a producer's message waits for the end of its transaction.
 pub fn is_prepared(properties: &Pairs<'_>) -> bool {
-    properties.get(properties::TRANSACTION_PREPARED).is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    properties.get(properties::TRANSACTION_PREPARED).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 /// The group whose producers know the state of the transaction. `None` if the message names none that could exist.
 pub fn producer_group(properties: &str) -> Option<&str> {
-    properties::get(properties, properties::PRODUCER_GROUP).filter(|it| it.len() <= MAX_GROUP_BYTES)
+    properties::get(properties, properties::PRODUCER_GROUP).filter(|group| group.len() <= MAX_GROUP_BYTES)
 }
 
 /// The form in which a prepared message waits. Its properties keep its real topic and queue.
 pub fn half(message: Message) -> Message {
     let (given, queue_id) = (&message.properties, message.queue_id.to_string());
-    let id = [properties::UNIQ_KEY, properties::TRANSACTION_ID].iter().find_map(|it| properties::get(given, it));
+    let id = [properties::UNIQ_KEY, properties::TRANSACTION_ID].iter().find_map(|name| properties::get(given, name));
     let mut properties = without(given, DELAYS.iter().chain(&OWN).chain(&OF_HALF));
     for (name, value) in OF_HALF.iter().zip([id, Some(&*message.topic), Some(&*queue_id)]) {
         if let Some(value) = value {
@@ -57,7 +57,7 @@ pub fn half(message: Message) -> Message {
 /// What the checks need to know of a half message.
 pub(crate) fn read_half(record: &Record<'_>) -> HalfMessage {
     let property = |name| properties::get(record.properties, name);
-    let number = |name| property(name).and_then(|it| it.parse::<i64>().ok());
+    let number = |name| property(name).and_then(|text| text.parse::<i64>().ok());
     let original = number(properties::TRANSACTION_PREPARED_QUEUE_OFFSET);
     HalfMessage {
         position: LogOffset::of(record),
@@ -96,7 +96,7 @@ pub(crate) fn committed(half: &Record<'_>, checks: i32) -> Result<Message, Undel
 /// The op entry that ends the transaction of a half message, which has been at `half_offsets` of its queue. It has no
 /// unique key, because nobody would ask the index for it.
 pub(crate) fn op_entry(half_offsets: &[i64], host: SocketAddr, now: i64) -> Message {
-    let body = half_offsets.iter().map(|it| format!("{it},")).collect::<String>().into();
+    let body = half_offsets.iter().map(|half_offset| format!("{half_offset},")).collect::<String>().into();
     Message { body, ..own_message(TRANS_OP_HALF_TOPIC, properties::build([(properties::TAGS, ENDED_TAG)]), host, now) }
 }
 
@@ -109,12 +109,12 @@ pub(crate) fn still_open_at(listed: &Record<'_>) -> Option<i64> {
 
 /// The half offsets that an op entry names. RocketMQ writes many into one entry, and 4.x one without a comma.
 pub fn named_by(op_body: &[u8]) -> Vec<i64> {
-    let numbers = op_body.split(|it| *it == b',').filter_map(|it| std::str::from_utf8(it).ok());
-    numbers.filter_map(|it| it.trim().parse().ok()).collect()
+    let numbers = op_body.split(|byte| *byte == b',').filter_map(|bytes| std::str::from_utf8(bytes).ok());
+    numbers.filter_map(|text| text.trim().parse().ok()).collect()
 }
 
 /// The message as its producer has sent it, for another master.
-pub(super) fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
+pub(crate) fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
     let message = timers::delivered(half)?;
     let pending = [properties::REAL_TOPIC, properties::REAL_QUEUE_ID];
     Ok(Message {
@@ -126,14 +126,14 @@ pub(super) fn prepared(half: &Record<'_>) -> Result<Message, Undeliverable> {
 
 /// Turns the copy of a half message into that of a transaction that is given up. The second message lists it for
 /// operators.
-pub(super) fn given_up(moved: Message, now: i64) -> [Message; 2] {
+pub(crate) fn given_up(moved: Message, now: i64) -> [Message; 2] {
     let half = Message { properties: properties::set(&moved.properties, LISTED, &now.to_string()), ..moved };
     let listed = Message { topic: TRANS_CHECK_MAX_TIME_TOPIC.into(), ..half.clone() };
     [half, listed]
 }
 
 /// The copy that replaces a half message. `original` is the offset of the first one.
-pub(super) fn moved(half: &Record<'_>, original: i64, checks: i32) -> Message {
+pub(crate) fn moved(half: &Record<'_>, original: i64, checks: i32) -> Message {
     let name = properties::TRANSACTION_PREPARED_QUEUE_OFFSET;
     let properties = properties::set(half.properties, name, &original.to_string());
     half_copy(half, with_checks(properties, checks))
@@ -149,7 +149,7 @@ pub(crate) fn resumed(listed: &Record<'_>) -> Message {
 }
 
 /// What a producer is asked about a transaction.
-pub(super) fn check_request(half: &Record<'_>, checks: i32) -> Result<CheckRequest, Uncheckable> {
+pub(crate) fn check_request(half: &Record<'_>, checks: i32) -> Result<CheckRequest, Uncheckable> {
     let message = timers::delivered(half)?;
     let message = Message { properties: with_checks(message.properties, checks), ..message };
     let mut body = Vec::with_capacity(half.size + 64);
@@ -161,7 +161,7 @@ pub(super) fn check_request(half: &Record<'_>, checks: i32) -> Result<CheckReque
 
 /// Why no producer can be asked about a half message.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Uncheckable {
+pub(crate) enum Uncheckable {
     #[error(transparent)]
     Undeliverable(#[from] Undeliverable),
     #[error(transparent)]
@@ -180,7 +180,7 @@ fn with_checks(properties: String, checks: i32) -> String {
 }
 
 fn without<'a>(properties: &str, names: impl Iterator<Item = &'a &'a str> + Clone) -> String {
-    properties::retain(properties, |name| !names.clone().any(|it| *it == name)).into_owned()
+    properties::retain(properties, |name| !names.clone().any(|unwanted| *unwanted == name)).into_owned()
 }
 
 #[cfg(test)]
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_message_names_its_first_place() {
+    fn a_moved_message_names_its_first_offset() {
         let bytes = record(&half(message(PREPARED)));
         let first = moved(&Record::decode(&bytes).expect("a record"), 5, 3);
         let bytes = record(&first);

@@ -41,12 +41,12 @@ const MAX_UNREAD: usize = 100_000;
 
 /// When producers are asked about their transactions. All times are in ms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct CheckPolicy {
+pub(crate) struct CheckPolicy {
     /// Time until the first check, unless the message has an immunity time (`transactionTimeOut`).
     pub timeout_ms: i64,
     /// Time between two checks (`transactionCheckInterval`).
     pub interval_ms: i64,
-    /// Responds to without a decision after which the broker gives up (`transactionCheckMax`).
+    /// Responses without a decision after which the broker gives up (`transactionCheckMax`).
     pub max_checks: i32,
     /// Age at which a half message is moved.
     pub max_stay_ms: i64,
@@ -54,7 +54,7 @@ pub(super) struct CheckPolicy {
 
 /// What the checks need to know of a half message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct HalfMessage {
+pub(crate) struct HalfMessage {
     pub position: LogOffset,
     /// The topic that the message is for.
     pub topic: Arc<str>,
@@ -65,7 +65,7 @@ pub(super) struct HalfMessage {
     pub stored: i64,
     /// `CHECK_IMMUNITY_TIME_IN_SECONDS`, in ms.
     pub immunity_ms: Option<i64>,
-    /// How many checks were answered before this record was stored.
+    /// How many checks had a response before this record was stored.
     pub checks: i32,
     /// If the transaction is given up: when it was last listed for operators, wall clock in ms.
     pub listed: Option<i64>,
@@ -94,12 +94,12 @@ struct OpenTransaction {
 enum Phase {
     /// A producer is to be asked at this time.
     Checked { next_try: i64 },
-    /// It waits for its producer's own decision, or for an operator.
+    /// The transaction waits for its producer's own decision, or for an operator.
     GivenUp,
 }
 
 impl OpenTransaction {
-    /// Its entry in the schedule.
+    /// The transaction's entry in the schedule.
     fn scheduled(&self, half_offset: i64) -> Option<(i64, i64)> {
         match self.phase {
             Phase::Checked { next_try } if self.claim.is_none() => Some((next_try, half_offset)),
@@ -123,7 +123,7 @@ pub(crate) enum Claim {
     Granted {
         /// Every queue offset of the half message, the present one last. The op entry has to name them all.
         half_offsets: Vec<i64>,
-        /// How many checks were answered.
+        /// How many checks had a response.
         checks: i32,
     },
     /// The transaction has ended, or is ending.
@@ -133,7 +133,7 @@ pub(crate) enum Claim {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     Check,
     /// Producers have responded too often that they do not know.
     GiveUp,
@@ -141,39 +141,39 @@ pub(super) enum Step {
 
 /// A transaction for which something is to be done now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Due {
+pub(crate) struct Due {
     pub half_offset: i64,
     pub position: LogOffset,
     /// The topic that the message is for.
     pub topic: Arc<str>,
     pub producer_group: Arc<str>,
-    /// Answered checks so far.
+    /// Checks with a response so far.
     pub checks: i32,
-    /// Checks by this master, answered or not.
+    /// Checks by this master, with or without a response.
     pub checks_sent: u32,
     pub step: Step,
 }
 
 /// Why a half message is moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Move {
+pub(crate) enum Move {
     /// A successor would have to read too many behind it.
     FarBehind,
-    /// It would keep its file from expiring.
+    /// The message would keep its file from expiring.
     Old,
 }
 
 /// What a half message turned out to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HalfRead {
+pub(crate) enum HalfRead {
     Open,
-    /// It is a copy of a half message whose transaction has ended. No op entry names the copy.
+    /// The message is a copy of a half message whose transaction has ended. No op entry names the copy.
     EndedBefore,
 }
 
 /// The transactions of one mastership.
 #[derive(Debug, Default)]
-pub(super) struct OpenTransactions {
+pub(crate) struct OpenTransactions {
     next_half: i64,
     next_op: i64,
     /// By the offset in the half queue.
@@ -198,7 +198,7 @@ pub(super) struct OpenTransactions {
 
 impl OpenTransactions {
     /// Begins to read at these offsets of the half queue and the op queue.
-    pub(super) fn new(next_half: i64, next_op: i64) -> OpenTransactions {
+    pub(crate) fn new(next_half: i64, next_op: i64) -> OpenTransactions {
         OpenTransactions { next_half, next_op, ..OpenTransactions::default() }
     }
 
@@ -210,13 +210,13 @@ impl OpenTransactions {
         self.next_op
     }
 
-    pub(super) fn is_full(&self, topic: &str) -> bool {
-        let of_topic = || self.topics.get(topic).is_some_and(|it| *it >= ORDINARY.get());
+    pub(crate) fn is_full(&self, topic: &str) -> bool {
+        let of_topic = || self.topics.get(topic).is_some_and(|count| *count >= ORDINARY.get());
         self.open.len() >= MAX_OPEN_TOTAL.get() || (self.open.len() >= MAX_OPEN.get() && of_topic())
     }
 
     /// The number of open transactions of each topic that has had any.
-    pub(super) fn by_topic(&self) -> impl Iterator<Item = (&str, usize)> {
+    pub(crate) fn by_topic(&self) -> impl Iterator<Item = (&str, usize)> {
         self.topics.iter().map(|(topic, count)| (&**topic, *count))
     }
 
@@ -253,8 +253,8 @@ impl OpenTransactions {
         self.follow_clock(now);
         let half_offset = self.next_half;
         self.next_half += 1;
-        let before = half.original.map(|it| self.present(it));
-        let replaced = before.and_then(|it| self.take(it));
+        let before = half.original.map(|original| self.present(original));
+        let replaced = before.and_then(|offset| self.take(offset));
         let checked = || Phase::Checked { next_try: first_check(&half, policy, now) };
         let phase = if half.listed.is_some() { Phase::GivenUp } else { checked() };
         let mut transaction = OpenTransaction {
@@ -276,27 +276,27 @@ impl OpenTransactions {
                 (transaction.checks, transaction.phase) = (replaced.checks, replaced.phase);
             }
         }
-        self.moved.extend(transaction.former.iter().map(|it| (*it, half_offset)));
+        self.moved.extend(transaction.former.iter().map(|former| (*former, half_offset)));
         self.schedule.extend(transaction.scheduled(half_offset));
         self.open.insert(half_offset, transaction);
-        match half.original.is_some_and(|it| self.ended.contains(&it)) {
+        match half.original.is_some_and(|original| self.ended.contains(&original)) {
             true => HalfRead::EndedBefore,
             false => HalfRead::Open,
         }
     }
 
     /// Both queues have been read to their ends.
-    pub(super) fn caught_up(&mut self) {
+    pub(crate) fn caught_up(&mut self) {
         // An op entry follows its half messages in the log, so no half message to come has ended.
         self.ended = self.ended.split_off(&self.next_half);
         self.unread = self.unread.split_off(&self.next_half);
         if self.groups.len() > self.open.len() {
-            self.groups.retain(|it| Arc::strong_count(it) > 1);
+            self.groups.retain(|group| Arc::strong_count(group) > 1);
         }
     }
 
     /// The offsets of the half queue and the op queue from which a successor has to read.
-    pub(super) fn progress(&mut self) -> (i64, i64) {
+    pub(crate) fn progress(&mut self) -> (i64, i64) {
         let first_open = self.open.first_key_value().map_or(self.next_half, |it| *it.0);
         while self.needed_ops.front().is_some_and(|(_, highest)| *highest < first_open) {
             self.needed_ops.pop_front();
@@ -307,7 +307,7 @@ impl OpenTransactions {
     // ---- ending and moving transactions
 
     /// This master has appended a half message.
-    pub(super) fn appended(&mut self, half_offset: i64, position: LogOffset) {
+    pub(crate) fn appended(&mut self, half_offset: i64, position: LogOffset) {
         if self.unread.len() < MAX_UNREAD {
             self.unread.insert(half_offset, position);
         }
@@ -315,14 +315,14 @@ impl OpenTransactions {
 
     /// Whether the half message at `half_offset` is known to be at this position of the log. If this is false, only the
     /// queue tells.
-    pub(super) fn is_at(&self, half_offset: i64, position: LogOffset) -> bool {
+    pub(crate) fn is_at(&self, half_offset: i64, position: LogOffset) -> bool {
         let read = self.open.get(&half_offset).map(|it| it.position);
         read.or_else(|| self.unread.get(&half_offset).copied()) == Some(position)
     }
 
     /// Claims a transaction for the caller, who then appends its end or a copy of its half message. `half_offset` may
     /// be a former offset.
-    pub(super) fn claim(&mut self, half_offset: i64, what: ClaimedFor) -> Claim {
+    pub(crate) fn claim(&mut self, half_offset: i64, what: ClaimedFor) -> Claim {
         let half_offset = self.present(half_offset);
         if half_offset >= self.next_half {
             let is_open = !self.ended.contains(&half_offset) && self.ending.insert(half_offset);
@@ -332,7 +332,7 @@ impl OpenTransactions {
         match transaction.claim {
             Some(ClaimedFor::End) => return Claim::Ended,
             Some(ClaimedFor::Move) => return Claim::Moving,
-            None => transaction.scheduled(half_offset).map(|it| self.schedule.remove(&it)),
+            None => transaction.scheduled(half_offset).map(|key| self.schedule.remove(&key)),
         };
         transaction.claim = Some(what);
         let half_offsets = transaction.former.iter().copied().chain([half_offset]).collect();
@@ -340,24 +340,24 @@ impl OpenTransactions {
     }
 
     /// Whether its end is appended, or is being appended.
-    pub(super) fn has_ended(&self, half_offset: i64) -> bool {
+    pub(crate) fn has_ended(&self, half_offset: i64) -> bool {
         match self.present(half_offset) {
             unread if unread >= self.next_half => self.ended.contains(&unread) || self.ending.contains(&unread),
-            read => self.open.get(&read).is_none_or(|it| it.claim == Some(ClaimedFor::End)),
+            read => self.open.get(&read).is_none_or(|transaction| transaction.claim == Some(ClaimedFor::End)),
         }
     }
 
     /// Whether an op entry that names the transaction was read. `None` while its end is claimed.
-    pub(super) fn has_recorded_end(&self, half_offset: i64) -> Option<bool> {
+    pub(crate) fn has_recorded_end(&self, half_offset: i64) -> Option<bool> {
         let present = self.present(half_offset);
         let is_claimed = self.ending.contains(&present)
-            || self.open.get(&present).is_some_and(|it| it.claim == Some(ClaimedFor::End));
+            || self.open.get(&present).is_some_and(|transaction| transaction.claim == Some(ClaimedFor::End));
         (!is_claimed).then(|| self.has_ended(half_offset))
     }
 
     /// Like [`OpenTransactions::claim`], for the copy that resumes a transaction. It counts as ended unless it is given
     /// up.
-    pub(super) fn claim_given_up(&mut self, half_offset: i64) -> Claim {
+    pub(crate) fn claim_given_up(&mut self, half_offset: i64) -> Claim {
         match self.open.get(&self.present(half_offset)) {
             Some(it) if it.phase == Phase::GivenUp => self.claim(half_offset, ClaimedFor::Move),
             Some(it) if it.claim == Some(ClaimedFor::Move) => Claim::Moving,
@@ -366,7 +366,7 @@ impl OpenTransactions {
     }
 
     /// Nothing was appended for a claim.
-    pub(super) fn release(&mut self, half_offset: i64) {
+    pub(crate) fn release(&mut self, half_offset: i64) {
         let half_offset = self.present(half_offset);
         self.ending.remove(&half_offset);
         if let Some(transaction) = self.open.get_mut(&half_offset) {
@@ -376,7 +376,7 @@ impl OpenTransactions {
     }
 
     /// Forgets a transaction whose half message is not in the log any more. Returns whether it was open.
-    pub(super) fn close(&mut self, half_offset: i64) -> bool {
+    pub(crate) fn close(&mut self, half_offset: i64) -> bool {
         let closed = self.take(half_offset);
         for former in closed.iter().flat_map(|it| &it.former) {
             self.moved.remove(former);
@@ -386,7 +386,7 @@ impl OpenTransactions {
 
     fn take(&mut self, half_offset: i64) -> Option<OpenTransaction> {
         let transaction = self.open.remove(&half_offset)?;
-        transaction.scheduled(half_offset).map(|it| self.schedule.remove(&it));
+        transaction.scheduled(half_offset).map(|key| self.schedule.remove(&key));
         if let Some(count) = self.topics.get_mut(&transaction.topic) {
             *count -= 1;
         }
@@ -400,7 +400,7 @@ impl OpenTransactions {
 
     /// At most `max` half messages that have to be moved, each with its position in the log. They are the first of
     /// their queue, because a later one frees nothing.
-    pub(super) fn to_move(&self, policy: &CheckPolicy, now: i64, max: usize) -> Vec<(i64, LogOffset, Move)> {
+    pub(crate) fn to_move(&self, policy: &CheckPolicy, now: i64, max: usize) -> Vec<(i64, LogOffset, Move)> {
         let max_span = MAX_SPAN.get().max(4 * self.open.len() as i64);
         let movable = self.open.iter().filter(|(_, it)| it.is_movable);
         let to_move = movable.map_while(|(half_offset, it)| {
@@ -415,7 +415,7 @@ impl OpenTransactions {
 
     /// The store takes no copy of this half message.
     pub(crate) fn keep_in_place(&mut self, half_offset: i64) {
-        self.open.entry(half_offset).and_modify(|it| it.is_movable = false);
+        self.open.entry(half_offset).and_modify(|transaction| transaction.is_movable = false);
     }
 
     // ---- checks
@@ -434,7 +434,7 @@ impl OpenTransactions {
     }
 
     /// At most `max` transactions for which something is to be done, the longest due first.
-    pub(super) fn due(&mut self, policy: &CheckPolicy, now: i64, max: usize) -> Vec<Due> {
+    pub(crate) fn due(&mut self, policy: &CheckPolicy, now: i64, max: usize) -> Vec<Due> {
         self.follow_clock(now);
         let due = self.schedule.iter().take_while(|(next_try, _)| *next_try <= now).take(max);
         due.filter_map(|(_, half_offset)| {
@@ -453,23 +453,27 @@ impl OpenTransactions {
     }
 
     /// A producer was asked. That counts only when it responds.
-    pub(super) fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
-        self.open.entry(half_offset).and_modify(|it| it.checks_sent = it.checks_sent.saturating_add(1));
+    pub(crate) fn checked(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+        self.open
+            .entry(half_offset)
+            .and_modify(|transaction| transaction.checks_sent = transaction.checks_sent.saturating_add(1));
         self.try_again(half_offset, now, policy.interval_ms);
     }
 
     /// No producer of the group is connected, or none has room for the check.
-    pub(super) fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
+    pub(crate) fn postpone(&mut self, half_offset: i64, policy: &CheckPolicy, now: i64) {
         self.try_again(half_offset, now, ABSENT_RETRY_MS.min(policy.interval_ms));
     }
 
     /// A producer has responded to a check, perhaps with "unknown".
-    pub(super) fn responded(&mut self, half_offset: i64) {
-        self.open.entry(self.present(half_offset)).and_modify(|it| it.checks = it.checks.saturating_add(1));
+    pub(crate) fn responded(&mut self, half_offset: i64) {
+        self.open
+            .entry(self.present(half_offset))
+            .and_modify(|transaction| transaction.checks = transaction.checks.saturating_add(1));
     }
 
-    pub(super) fn forget_checks(&mut self, half_offset: i64) {
-        self.open.entry(self.present(half_offset)).and_modify(|it| it.checks = 0);
+    pub(crate) fn forget_checks(&mut self, half_offset: i64) {
+        self.open.entry(self.present(half_offset)).and_modify(|transaction| transaction.checks = 0);
     }
 
     fn try_again(&mut self, half_offset: i64, now: i64, pause_ms: i64) {

@@ -1,6 +1,6 @@
 //! Reads the queues of transactions, and checks with producers those that stay open. Begin with [`Reading`].
 
-pub(crate) mod moving;
+mod moving;
 
 use crate::claims::Claims;
 use crate::message::{check_request, named_by, prepared, read_half, still_open_at};
@@ -48,7 +48,8 @@ pub(crate) fn op_entry(store_host: SocketAddr, half_offsets: &[i64]) -> Message 
 /// check it is not (`TransactionalMessageServiceImpl#getImmunityTime`).
 pub(crate) fn is_late(config: &Config, half: &Record<'_>, now: i64) -> bool {
     let age_ms = now.saturating_sub(half.store_timestamp);
-    crate::message::immunity_ms(half.properties).is_some_and(|it| age_ms > it.max(policy(config).timeout_ms))
+    crate::message::immunity_ms(half.properties)
+        .is_some_and(|immunity_ms| age_ms > immunity_ms.max(policy(config).timeout_ms))
 }
 
 /// Whether a master may have closed a transaction when it gave it up, as RocketMQ does. `position` is where the log has
@@ -58,9 +59,9 @@ pub(crate) fn may_be_given_up(replica: &Replica, position: LogOffset) -> bool {
     let bounds = given_up.bounds().filter(|(min, end)| min < end);
     let last = bounds.and_then(|(_, end)| given_up.local_entries(end - 1, 1).ok()?.pop());
     let listed = last
-        .filter(|it| LogOffset::of_entry(it) > position)
-        .and_then(|it| log.message_at(LogOffset::of_entry(&it)).ok()?);
-    listed.is_some_and(|it| Record::decode(&it).is_ok_and(|it| still_open_at(&it).is_none()))
+        .filter(|entry| LogOffset::of_entry(entry) > position)
+        .and_then(|entry| log.message_at(LogOffset::of_entry(&entry)).ok()?);
+    listed.is_some_and(|bytes| Record::decode(&bytes).is_ok_and(|bytes| still_open_at(&bytes).is_none()))
 }
 
 /// The position in the log of the first half message that may be open. Each replica keeps the log from there on.
@@ -72,7 +73,7 @@ pub fn first_half_position(replica: &Replica) -> LogOffset {
     queues::log_position(replica.queues.get(TRANS_HALF_TOPIC, 0).local_entries(first_open.max(min), BATCH))
 }
 
-/// Its progress is in the [`Claims`] of the mastership.
+/// The task that scans. Its progress is in the [`Claims`] of the mastership.
 #[derive(Default)]
 pub(crate) struct Reading;
 
@@ -109,7 +110,7 @@ impl Delivery for Reading {
 }
 
 fn policy(config: &Config) -> CheckPolicy {
-    let ms = |it: u64| i64::try_from(it).unwrap_or(i64::MAX);
+    let ms = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     CheckPolicy {
         timeout_ms: ms(config.transaction_time_out),
         interval_ms: ms(config.transaction_check_interval),
@@ -130,16 +131,17 @@ struct Scan<'a> {
 /// transactions that are due.
 async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
     let Scan { transactions, claims, policy, .. } = *scan;
+    let replica = &transactions.replica;
     while !read_on(scan)? {
         tokio::task::yield_now().await;
     }
     let (half_offset, op_offset) = claims.caught_up();
-    transactions.replica.catalog.edit(|progress| {
+    replica.catalog.edit(|progress| {
         progress.commit(TRANSACTION_GROUP, TRANS_HALF_TOPIC, 0, half_offset);
         progress.commit(TRANSACTION_GROUP, TRANS_OP_HALF_TOPIC, 0, op_offset);
     });
-    let appends = transactions.replica.is_master();
-    if !appends && !transactions.replica.is_acting_master() {
+    let appends = replica.is_master();
+    if !appends && !replica.is_acting_master() {
         // The mastership has ended during the scan. The successor has the same transactions open.
         return Ok(SCAN_INTERVAL);
     }
@@ -171,13 +173,13 @@ async fn follow(scan: &Scan<'_>) -> Result<Duration, ScanError> {
 #[derive(Default)]
 struct Batch {
     bytes: usize,
-    /// Producers that have had no room for a check. A further copy for them would be in vain.
+    /// Producers that have had no room for a check. A further copy for them would be wasted.
     not_reading: BTreeSet<ConnectionId>,
 }
 
 impl Batch {
     fn read(&mut self, replica: &Replica, position: LogOffset) -> Result<Option<LogSlice>, StoreError> {
-        Ok(replica.log.intact_record_at(position)?.inspect(|it| self.bytes += it.len()))
+        Ok(replica.log.intact_record_at(position)?.inspect(|record| self.bytes += record.len()))
     }
 
     fn is_full(&self) -> bool {
@@ -199,19 +201,20 @@ enum ScanError {
 /// queue already, and half messages that it names need not be read.
 fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
     let Scan { transactions, claims, policy, .. } = *scan;
+    let replica = &transactions.replica;
     let from = claims.open.lock().next_op();
-    let (ops, has_more) = entries(transactions.replica.queues.get(TRANS_OP_HALF_TOPIC, 0), from)?;
+    let (ops, has_more) = entries(replica.queues.get(TRANS_OP_HALF_TOPIC, 0), from)?;
     for (op_offset, entry) in (from..).zip(&ops) {
-        let record = transactions.replica.queues.get(TRANS_OP_HALF_TOPIC, 0).local_record(op_offset, entry)?;
-        let record = record.as_deref().and_then(|it| Record::decode(it).ok());
-        let named = record.as_ref().map(|it| named_by(it.body)).unwrap_or_default();
+        let record = replica.queues.get(TRANS_OP_HALF_TOPIC, 0).local_record(op_offset, entry)?;
+        let record = record.as_deref().and_then(|bytes| Record::decode(bytes).ok());
+        let named = record.as_ref().map(|message| named_by(message.body)).unwrap_or_default();
         claims.open.lock().on_op(op_offset, &named);
     }
     if has_more {
         return Ok(false);
     }
     let from = claims.open.lock().next_half();
-    let (halves, has_more) = entries(transactions.replica.queues.get(TRANS_HALF_TOPIC, 0), from)?;
+    let (halves, has_more) = entries(replica.queues.get(TRANS_HALF_TOPIC, 0), from)?;
     let mut batch = Batch::default();
     for (half_offset, entry) in (from..).zip(&halves) {
         if batch.is_full() {
@@ -220,9 +223,9 @@ fn read_on(scan: &Scan<'_>) -> Result<bool, ScanError> {
         if !claims.open.lock().wants_next_half() {
             continue;
         }
-        let record = transactions.replica.queues.get(TRANS_HALF_TOPIC, 0).local_record(half_offset, entry)?;
+        let record = replica.queues.get(TRANS_HALF_TOPIC, 0).local_record(half_offset, entry)?;
         batch.bytes += record.as_ref().map_or(0, |it| it.len());
-        let half = record.as_deref().and_then(|it| Record::decode(it).ok()).map(|it| read_half(&it));
+        let half = record.as_deref().and_then(|bytes| Record::decode(bytes).ok()).map(|half| read_half(&half));
         let Some(half) = half else {
             claims.open.lock().skip_half();
             continue;
@@ -244,23 +247,23 @@ fn entries(queue: Queue<'_>, from: i64) -> Result<(Vec<QueueEntry>, bool), Store
     Ok((entries, has_more))
 }
 
-/// The half message at this offset of its queue and of the log. `None` if it has left the log, or its topic was deleted
-/// for good after it began. The transaction ends then.
+/// The half message at this offset of its queue and position of the log. `None` if it has left the log, or its topic
+/// was deleted for good after it began. The transaction ends then.
 fn read_open(
     scan: &Scan<'_>,
     (half_offset, position): (i64, LogOffset),
     batch: &mut Batch,
 ) -> Result<Option<LogSlice>, StoreError> {
     let Scan { transactions, claims, .. } = *scan;
-    let Some(record) = batch.read(&transactions.replica, position)? else {
+    let replica = &transactions.replica;
+    let Some(record) = batch.read(replica, position)? else {
         claims.open.lock().close(half_offset);
         ERRORS.log(|_| {
             tracing::warn!(half_offset, "the message of an open transaction is not in the log any more");
         });
         return Ok(None);
     };
-    let is_gone =
-        |half| matches!(is_orphan(&transactions.replica, &half), Ok(true)) && !can_return(&transactions.replica, &half);
+    let is_gone = |half| matches!(is_orphan(replica, &half), Ok(true)) && !can_return(replica, &half);
     if Record::decode(&record).is_ok_and(is_gone) {
         end_copy(scan, half_offset);
         return Ok(None);
@@ -284,7 +287,7 @@ fn end_copy(scan: &Scan<'_>, half_offset: i64) {
 }
 
 /// The connection of any one producer of a group that may write to the topic. It will see a message of that topic, and
-/// every user may say that he is a producer of the group.
+/// every user may claim to be a producer of the group.
 fn producer(transactions: &Transactions, group: &str, topic: &str) -> Option<ConnectionId> {
     /// Producers to look at, so that a large group of unauthenticated peers takes no time.
     const TRIES: usize = 16;
@@ -298,11 +301,11 @@ fn producer(transactions: &Transactions, group: &str, topic: &str) -> Option<Con
         .map(|it| it.0)
 }
 
-/// Asks one of the group's producers. It responds with END_TRANSACTION.
+/// Asks one of the group's producers. The producer responds with END_TRANSACTION.
 fn check(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), StoreError> {
     let Scan { transactions, claims, policy, .. } = *scan;
     let producer = producer(transactions, &due.producer_group, &due.topic);
-    let Some(producer) = producer.filter(|it| !batch.not_reading.contains(it)) else {
+    let Some(producer) = producer.filter(|producer| !batch.not_reading.contains(producer)) else {
         claims.open.lock().postpone(due.half_offset, policy, wall_ms());
         return Ok(());
     };
@@ -342,8 +345,9 @@ fn pass_on(scan: &Scan<'_>, due: &Due, batch: &mut Batch) -> Result<(), ScanErro
     let Some(record) = read_open(scan, (due.half_offset, due.position), batch)? else { return Ok(()) };
     let message = Record::decode(&record).map_err(|error| error.to_string());
     let message = message.and_then(|half| prepared(&half).map_err(|error| error.to_string()));
-    let passed =
-        message.map_err(AppendError::Illegal).and_then(|it| send_to_other_master(&transactions.replica, it, None));
+    let passed = message
+        .map_err(AppendError::Illegal)
+        .and_then(|message| send_to_other_master(&transactions.replica, message, None));
     let mut open = claims.open.lock();
     match passed {
         Ok(()) => _ = open.close(due.half_offset),

@@ -1,7 +1,7 @@
 //! A connected consumer group: its members, and what each of them subscribes to.
 //!
 //! RocketMQ's brokers keep only the newest subscription of a group. If members differ, its messages vanish by turns.
-//! Here each member gets what it subscribes to itself, and passes nothing that another wants (`consume/other_members`).
+//! Here each member gets what it subscribes to itself, and passes nothing that another wants ([`crate::OtherMembers`]).
 
 use super::subscriptions::{Subscribed, SubscribedBytes, Subscription, Subscriptions};
 use super::{Client, ConnectionId, HeartbeatForm, same_id, subscriptions};
@@ -51,9 +51,9 @@ pub(super) struct Member {
 #[derive(Debug, Default)]
 pub(super) struct Registration {
     pub is_newcomer: bool,
-    /// Whether it has other topics now.
+    /// Whether the member has other topics now.
     pub has_resubscribed: bool,
-    /// Whether it has other topics or filters now.
+    /// Whether the member has other topics or filters now.
     pub has_new_choices: bool,
     /// Whether the short form is not enough, because the broker does not know the subscriptions.
     pub lacks_subscriptions: bool,
@@ -73,8 +73,8 @@ impl Consumers {
         self.consume_type == "CONSUME_POP"
     }
 
-    /// Whether its programs pull by themselves, and so may choose their offsets.
-    pub fn pulls_actively(&self) -> bool {
+    /// Whether the group's programs pull by themselves, and so may choose their offsets.
+    pub(crate) fn pulls_actively(&self) -> bool {
         self.consume_type == "CONSUME_ACTIVELY"
     }
 
@@ -84,7 +84,7 @@ impl Consumers {
 
     /// Whether this member reads every queue, whatever the others do.
     pub fn broadcasts(&self, client_id: &str) -> bool {
-        self.members.values().any(|it| it.broadcasts && *it.client.id == *client_id)
+        self.members.values().any(|member| member.broadcasts && *member.client.id == *client_id)
     }
 
     /// Whether the group subscribes to the topic, and [`wants_last_offset`] holds for all members.
@@ -109,11 +109,11 @@ impl Consumers {
     }
 
     pub fn subscribes_to(&self, topic: &str) -> bool {
-        self.members.values().any(|it| it.subscriptions.contains_key(topic))
+        self.members.values().any(|member| member.subscriptions.contains_key(topic))
     }
 
     pub fn topics(&self) -> BTreeSet<&str> {
-        self.kinds().flat_map(|it| it.keys().map(String::as_str)).collect()
+        self.kinds().flat_map(|kind| kind.keys().map(String::as_str)).collect()
     }
 
     /// The subscriptions of one member for each set of choices.
@@ -132,21 +132,21 @@ impl Consumers {
         newest.into_iter().map(|(topic, it)| (topic, it.data())).collect()
     }
 
-    /// The one for a single topic.
+    /// The newest subscription to a single topic.
     pub fn newest_subscription(&self, topic: &str) -> Option<SubscriptionData> {
-        let of_topic = self.members.values().filter_map(|it| it.subscriptions.get(topic));
+        let of_topic = self.members.values().filter_map(|member| member.subscriptions.get(topic));
         of_topic.max_by_key(|it| it.version).map(Subscribed::data)
     }
 
-    /// What the client of a connection wants of a topic. For one that has not said so, this is what all members want,
-    /// or `None` if they differ.
+    /// What the client of a connection wants of a topic. For a client that has not said so, this is what all members
+    /// want, or `None` if they differ.
     pub fn subscription(&self, connection: ConnectionId, topic: &str) -> Option<&Subscribed> {
         if let Some(member) = self.members.get(&connection).filter(|it| !it.subscriptions.is_empty()) {
             return member.subscriptions.get(topic);
         }
-        let of_topic = || self.members.values().filter_map(|it| it.subscriptions.get(topic));
+        let of_topic = || self.members.values().filter_map(|member| member.subscriptions.get(topic));
         let newest = of_topic().max_by_key(|it| it.version)?;
-        of_topic().all(|it| it.to.chooses_as(&newest.to)).then_some(newest)
+        of_topic().all(|subscribed| subscribed.to.chooses_as(&newest.to)).then_some(newest)
     }
 
     /// The SQL92 expression of a connection's client for a topic; that of any member if it has not named its own.
@@ -157,13 +157,19 @@ impl Consumers {
 
     /// Since when the group subscribes to a topic here, on the monotonic clock.
     pub(crate) fn subscribed_since(&self, topic: &str) -> Option<Millis> {
-        self.members.values().filter_map(|it| it.subscriptions.get(topic)).map(|it| it.since).min()
+        self.members.values().filter_map(|member| member.subscriptions.get(topic)).map(|it| it.since).min()
     }
 
     /// A subscription that this member has already, or the oldest or newest one. A look at all members would take
     /// seconds if an unauthenticated peer names thousands of topics.
     fn known(&self, connection: ConnectionId, data: &SubscriptionData) -> Option<Arc<Subscription>> {
-        let of = |it: &Member| it.subscriptions.get(&data.topic).filter(|it| it.to.is(data)).map(|it| it.to.clone());
+        let of = |member: &Member| {
+            member
+                .subscriptions
+                .get(&data.topic)
+                .filter(|subscribed| subscribed.to.is(data))
+                .map(|member| member.to.clone())
+        };
         let mut members = self.members.values();
         let ends = [self.members.get(&connection), members.next(), members.next_back()];
         ends.into_iter().flatten().find_map(of)
@@ -172,10 +178,10 @@ impl Consumers {
     /// Bytes that these subscriptions would add.
     pub(super) fn new_bytes(&self, connection: ConnectionId, data: &ConsumerData) -> usize {
         let own = self.members.get(&connection).map(|it| &it.subscriptions);
-        let bytes = |it: &SubscriptionData| match self.known(connection, it) {
-            Some(_) if own.is_some_and(|own| own.contains_key(&it.topic)) => 0,
-            Some(_) => subscriptions::own_size(&it.topic),
-            None => subscriptions::size(it),
+        let bytes = |data: &SubscriptionData| match self.known(connection, data) {
+            Some(_) if own.is_some_and(|own| own.contains_key(&data.topic)) => 0,
+            Some(_) => subscriptions::own_size(&data.topic),
+            None => subscriptions::size(data),
         };
         data.subscription_data_set.iter().map(bytes).sum()
     }
@@ -227,7 +233,8 @@ impl Consumers {
     /// Whether several live members have the same client id.
     pub(crate) fn has_doubles(&self) -> bool {
         let (mut newer, members) = (BTreeSet::new(), self.members.values());
-        members.clone().any(|it| it.has_double) && members.rev().any(|it| !newer.insert(&it.client.id) && it.has_double)
+        members.clone().any(|it| it.has_double)
+            && members.rev().any(|member| !newer.insert(&member.client.id) && member.has_double)
     }
 
     pub(super) fn register(
@@ -242,7 +249,7 @@ impl Consumers {
         self.message_model.clone_from(&data.message_model);
         self.consume_from_where.clone_from(&data.consume_from_where);
         let before = self.remove(connection);
-        let is_newcomer = before.as_ref().is_none_or(|it| it.client.id != client.id);
+        let is_newcomer = before.as_ref().is_none_or(|member| member.client.id != client.id);
         let mut member = before.unwrap_or_else(|| Member {
             client: client.clone(),
             has_double: false,
@@ -263,18 +270,20 @@ impl Consumers {
             }
             HeartbeatForm::Short { fingerprint } if member.fingerprint != fingerprint => {
                 // The fingerprint covers all that a heartbeat says, so members with the same one subscribe alike.
-                let size = |it: &Member| it.subscriptions.keys().map(|it| subscriptions::own_size(it)).sum::<usize>();
-                let alike = self.members.values().find(|it| it.fingerprint == fingerprint);
-                let alike = alike.filter(|it| all.has_room(size(it)));
+                let size = |member: &Member| {
+                    member.subscriptions.keys().map(|member| subscriptions::own_size(member)).sum::<usize>()
+                };
+                let alike = self.members.values().find(|member| member.fingerprint == fingerprint);
+                let alike = alike.filter(|alike| all.has_room(size(alike)));
                 lacks_subscriptions = alike.is_none();
-                let copy = |it: &Subscribed| Subscribed::new(i64::MAX, client.seen, it.to.clone());
+                let copy = |subscribed: &Subscribed| Subscribed::new(i64::MAX, client.seen, subscribed.to.clone());
                 alike.map(|alike| {
                     (fingerprint, alike.subscriptions.iter().map(|(topic, it)| (topic.clone(), copy(it))).collect())
                 })
             }
             HeartbeatForm::Short { .. } => None,
         };
-        let has_resubscribed = new.as_ref().is_some_and(|it| !it.1.keys().eq(member.subscriptions.keys()));
+        let has_resubscribed = new.as_ref().is_some_and(|new| !new.1.keys().eq(member.subscriptions.keys()));
         let choices_before = member.choices;
         if let Some((fingerprint, subscriptions)) = new {
             member.choices = subscriptions::choices(&subscriptions);
@@ -287,11 +296,11 @@ impl Consumers {
     }
 
     fn subscriptions(&self, member: &Member, data: &ConsumerData, now: Millis, all: &SubscribedBytes) -> Subscriptions {
-        let subscribed = |it: &SubscriptionData| {
-            let own = member.subscriptions.get(&it.topic);
-            let same = own.filter(|own| own.to.is(it)).map(|own| own.to.clone());
-            let to = same.or_else(|| self.known(0, it)).unwrap_or_else(|| Arc::new(Subscription::new(it, all)));
-            (it.topic.clone(), Subscribed::new(it.sub_version, own.map_or(now, |it| it.since), to))
+        let subscribed = |data: &SubscriptionData| {
+            let own = member.subscriptions.get(&data.topic);
+            let same = own.filter(|own| own.to.is(data)).map(|own| own.to.clone());
+            let to = same.or_else(|| self.known(0, data)).unwrap_or_else(|| Arc::new(Subscription::new(data, all)));
+            (data.topic.clone(), Subscribed::new(data.sub_version, own.map_or(now, |data| data.since), to))
         };
         data.subscription_data_set.iter().map(subscribed).collect()
     }
@@ -320,7 +329,7 @@ impl Consumers {
     /// Client ids of the group, as the client at the address `client_address` has to see them ([`same_id`]).
     pub fn ids(&self, client_address: &str) -> BTreeSet<String> {
         let mut by_id = BTreeMap::<&str, Vec<&Member>>::new();
-        // From the newest on. An older one without a sign of life since then is a connection that was lost.
+        // From the newest on. An older member without a sign of life since then is a connection that was lost.
         for member in self.members.values().rev() {
             let same = by_id.entry(&member.client.id).or_default();
             if same.is_empty() || member.has_double {
@@ -330,8 +339,9 @@ impl Consumers {
         let names = |(id, mut same): (&str, Vec<&Member>)| {
             // All broker sets have to agree on the order. They see different ports of a client.
             same.sort_by(|one, other| host(&one.client.address).cmp(host(&other.client.address)));
-            let exact = same.iter().position(|it| *it.client.address == *client_address);
-            let own = exact.or_else(|| same.iter().position(|it| host(&it.client.address) == host(client_address)));
+            let exact = same.iter().position(|member| *member.client.address == *client_address);
+            let own =
+                exact.or_else(|| same.iter().position(|member| host(&member.client.address) == host(client_address)));
             same_id::names(id, own.unwrap_or(0), same.len())
         };
         by_id.into_iter().flat_map(names).collect()
@@ -368,9 +378,9 @@ fn difference(one: &Member, other: &Member) -> Option<Difference> {
         _ => true,
     };
     let topic = topics.iter().find(differs)?;
-    let wish = |it: &Member| {
-        let expression = it.subscriptions.get(*topic).map(|it| it.to.data.sub_string.clone());
-        (it.client.id.clone(), expression)
+    let wish = |member: &Member| {
+        let expression = member.subscriptions.get(*topic).map(|member| member.to.data.sub_string.clone());
+        (member.client.id.clone(), expression)
     };
     Some(Difference { topic: (*topic).clone(), wishes: [wish(one), wish(other)] })
 }

@@ -11,7 +11,7 @@ pub(super) struct Departed(BTreeMap<String, BTreeMap<u64, Member>>);
 
 #[derive(Debug)]
 struct Member {
-    /// Its last heartbeat, on the monotonic clock.
+    /// The member's last heartbeat, on the monotonic clock.
     seen: Millis,
     subscriptions: Subscriptions,
 }
@@ -32,7 +32,7 @@ impl Departed {
         });
     }
 
-    /// One for each kind of member.
+    /// The subscriptions of each kind of member.
     pub(super) fn of(&self, group: &str) -> impl Iterator<Item = &Subscriptions> {
         self.0.get(group).into_iter().flat_map(BTreeMap::values).map(|member| &member.subscriptions)
     }

@@ -75,7 +75,7 @@ impl Memberships {
     }
 
     pub(super) fn groups_of(&self, connection: ConnectionId) -> Vec<(Side, String)> {
-        self.of_connection.get(&connection).map(|it| it.keys().cloned().collect()).unwrap_or_default()
+        self.of_connection.get(&connection).map(|groups| groups.keys().cloned().collect()).unwrap_or_default()
     }
 
     /// At most `max` connections of a client, the newest first.

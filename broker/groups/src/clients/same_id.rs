@@ -1,6 +1,6 @@
 //! Tells apart consumers that have the same client id.
 //!
-//! A consumer finds its queues by its place among the sorted ids of its group. Two containers may call themselves
+//! A consumer finds its queues by its index among the sorted ids of its group. Two containers may call themselves
 //! `172.17.0.1@1`. With one entry for both, each would take the same queues, and nobody would read the others. So each
 //! of them gets a list in which the other one has a name that sorts directly before or after its own.
 
@@ -26,9 +26,9 @@ fn just_below(id: &str) -> String {
 mod tests {
     use super::*;
 
-    /// The consumers' places among all, as each of them finds its own.
+    /// The consumers' indexes among all, as each of them finds its own.
     #[test]
-    fn consumers_with_the_same_id_take_different_places() {
+    fn consumers_with_the_same_id_take_different_indexes() {
         let id = "172.17.0.1@10";
         let others = ["172.17.0.1@1", "172.17.0.1@1#77", "172.17.0.1@11", "172.17.0.1@10#5", "9.9.9.9@10"];
         let index = |own: usize, count: usize| {

@@ -111,7 +111,7 @@ fn live_members_with_the_same_id_get_places_of_their_own() {
     assert!(!beat(1, "h1") && beat(3, "h2"), "another host is another client");
     let group = table.consumers("G").expect("a group");
     let index = |client_address| group.ids(client_address).iter().position(|it| it == "x");
-    // A slave that passes the question on sees another port.
+    // A slave that passes the query on sees another port.
     let mut indexes = ["h1:1", "h1:2", "h2:3", "h2:77"].map(index);
     assert_eq!(indexes[2], indexes[3]);
     indexes[..3].sort();

@@ -132,7 +132,7 @@ impl Expression {
             Expression::Property(number) => return Ok(properties.get(*number)),
             Expression::Negated(number) => return Ok(number.evaluate(properties)?.negated()),
             Expression::Bare(number) => (properties.get(*number) != Value::Null).then_some(false),
-            Expression::Not(condition) => condition.truth(properties)?.map(|it| !it),
+            Expression::Not(condition) => condition.truth(properties)?.map(|truth| !truth),
             Expression::All(conditions) => joined(Connective::And, conditions, properties)?,
             Expression::Any(conditions) => joined(Connective::Or, conditions, properties)?,
             Expression::Equal(sides) => {
@@ -142,9 +142,11 @@ impl Expression {
             Expression::IsNull(value) => Some(value.evaluate(properties)? == Value::Null),
             Expression::Order(order, sides) => {
                 let [left, right] = &**sides;
-                left.evaluate(properties)?.order(right.evaluate(properties)?)?.map(|it| order.holds(it))
+                left.evaluate(properties)?.order(right.evaluate(properties)?)?.map(|ordering| order.holds(ordering))
             }
-            Expression::Between(negation, operands) => is_between(operands, properties)?.map(|it| negation.apply(it)),
+            Expression::Between(negation, operands) => {
+                is_between(operands, properties)?.map(|truth| negation.apply(truth))
+            }
             Expression::In(negation, number, list) => match properties.get(*number) {
                 Value::Text(text) => Some(negation.apply(list.contains(text))),
                 _ => None,

@@ -127,7 +127,8 @@ fn text<'a>(rest: &str) -> Option<(usize, Token<'a>)> {
 
 /// A number, with its length. `None` if it is only a point.
 fn number(rest: &str) -> Option<(usize, Token<'_>)> {
-    let digits = |from: usize| rest[from..].find(|it: char| !it.is_ascii_digit()).map_or(rest.len(), |it| from + it);
+    let digits =
+        |from: usize| rest[from..].find(|c: char| !c.is_ascii_digit()).map_or(rest.len(), |digits| from + digits);
     let whole = digits(0);
     let mut end = whole;
     if rest[end..].starts_with('.') {
@@ -151,14 +152,14 @@ fn number(rest: &str) -> Option<(usize, Token<'_>)> {
 }
 
 fn word(rest: &str) -> (usize, Token<'_>) {
-    let end = rest.find(|it| !is_in_name(it)).unwrap_or(rest.len());
+    let end = rest.find(|c| !is_in_name(c)).unwrap_or(rest.len());
     let word = &rest[..end];
     let keyword = KEYWORDS.iter().find(|(keyword, _)| keyword.eq_ignore_ascii_case(word));
-    (end, keyword.map_or(Token::Name(word), |it| Token::Keyword(it.1)))
+    (end, keyword.map_or(Token::Name(word), |keyword| Token::Keyword(keyword.1)))
 }
 
 fn symbol<'a>(rest: &str) -> Option<(usize, Token<'a>)> {
-    let symbol = SYMBOLS.into_iter().find(|it| rest.starts_with(it))?;
+    let symbol = SYMBOLS.into_iter().find(|symbol| rest.starts_with(symbol))?;
     Some((symbol.len(), Token::Symbol(symbol)))
 }
 

@@ -19,7 +19,7 @@ pub enum TagFilter {
 
 /// As `String#trim`, which leaves the white space of other scripts. A tag may end with such a character.
 fn java_trim(text: &str) -> &str {
-    text.trim_matches(|it| it <= ' ')
+    text.trim_matches(|c| c <= ' ')
 }
 
 impl TagFilter {
@@ -39,7 +39,7 @@ impl TagFilter {
     pub fn wants(&self, tags_code: i64) -> bool {
         match self {
             TagFilter::All => true,
-            TagFilter::Codes(codes) => i32::try_from(tags_code).is_ok_and(|it| codes.binary_search(&it).is_ok()),
+            TagFilter::Codes(codes) => i32::try_from(tags_code).is_ok_and(|code| codes.binary_search(&code).is_ok()),
         }
     }
 }
@@ -68,7 +68,7 @@ impl SqlExpression {
 
 /// Whether an expression type means tags; absent and empty do.
 pub fn is_tag(expression_type: Option<&str>) -> bool {
-    expression_type.is_none_or(|it| it.is_empty() || it == TAG)
+    expression_type.is_none_or(|expression_type| expression_type.is_empty() || expression_type == TAG)
 }
 
 #[cfg(test)]

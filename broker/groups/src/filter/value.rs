@@ -86,7 +86,7 @@ impl<'a> Value<'a> {
     fn as_double(self) -> Option<f64> {
         match self {
             Value::Double(number) => Some(number),
-            _ => self.as_long().map(|it| it as f64),
+            _ => self.as_long().map(|long| long as f64),
         }
     }
 }
@@ -114,7 +114,7 @@ fn short(text: &str) -> Result<&str, Incomparable> {
 /// Java's `Double.valueOf`, without its hexadecimal numbers. It allows blanks around the number, and `d` or `f` after
 /// it.
 fn double(text: &str) -> Result<f64, Incomparable> {
-    let text = short(text)?.trim_matches(|it| it <= ' ');
+    let text = short(text)?.trim_matches(|c| c <= ' ');
     match text.strip_prefix(['+', '-']).unwrap_or(text) {
         "NaN" => return Ok(f64::NAN),
         "Infinity" => return Ok(if text.starts_with('-') { f64::NEG_INFINITY } else { f64::INFINITY }),
@@ -122,6 +122,6 @@ fn double(text: &str) -> Result<f64, Incomparable> {
     }
     let digits = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
     // Rust also reads words, such as `inf`.
-    let is_number = digits.bytes().all(|it| matches!(it, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'));
+    let is_number = digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'));
     if is_number { digits.parse().map_err(|_| Incomparable) } else { Err(Incomparable) }
 }

@@ -95,7 +95,7 @@ fn filter(
         return TagFilter::parse(expression).map(ReadFilter::Tags).ok_or_else(|| no_tags(expression));
     }
     check_expression_type(&groups.replica.live(), request.expression_type.as_deref().unwrap_or_default())?;
-    let own = ReadFilter::own(expression).map_err(|it| OperationError::BadExpression(it.to_string()))?;
+    let own = ReadFilter::own(expression).map_err(|error| OperationError::BadExpression(error.to_string()))?;
     Ok(retries(groups, connection, request).unwrap_or(own))
 }
 

@@ -1,4 +1,4 @@
-//! Decides what a pull responds, from the state of the replica and of the queue. Pure.
+//! Decides the response to a pull, from the state of the replica and of the queue. Pure.
 //!
 //! If a consumer is beyond the end of a queue, only a master whose queues are complete moves it back. A slave may be
 //! behind its master. A new master's queues may still grow, and an old master may not know its successor. All of these
@@ -116,7 +116,7 @@ pub(crate) fn master_may_have(status: GetStatus) -> bool {
     matches!(status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving | GetStatus::OffsetFoundNull)
 }
 
-/// What RocketMQ's master responds.
+/// The outcome at RocketMQ's master.
 fn outcome(status: GetStatus, offset: i64) -> PullOutcome {
     match status {
         GetStatus::Found => PullOutcome::Found,
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_found_is_answered_by_everybody() {
+    fn what_is_found_is_returned_by_every_replica() {
         for authority in ALL {
             assert_eq!(of(authority, GetStatus::Found, 3, 5), (Found, 5, PullWait::No));
             assert_eq!(of(authority, GetStatus::NoMatchedMessage, 3, 5), (Retry, 5, PullWait::No));

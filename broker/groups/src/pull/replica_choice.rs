@@ -40,7 +40,8 @@ impl ReadableReplicas {
         match role.role {
             Role::Master => {
                 let end = status.master_max_offset;
-                let keeps_up = |it: &&queues::SlaveStatus| it.in_sync && end - it.ack_offset <= MAX_LAG_BYTES;
+                let keeps_up =
+                    |status: &&queues::SlaveStatus| status.in_sync && end - status.ack_offset <= MAX_LAG_BYTES;
                 let slaves = status.slaves.iter().filter(keeps_up).map(|it| it.id);
                 ReadableReplicas { master: role.broker_id, caught_up: slaves.chain([role.broker_id]).collect() }
             }
@@ -70,11 +71,11 @@ impl ReadableReplicas {
         let chosen = match reader.cold {
             _ if named => Some(wanted),
             // A read from any slave spares the master's disk.
-            true if wanted != MASTER_ID => self.of_queue(reader, |it| it != self.master),
+            true if wanted != MASTER_ID => self.of_queue(reader, |id| id != self.master),
             false if wanted == MASTER_ID && reader.spread => self.of_queue(reader, |_| true),
             _ => None,
         };
-        chosen.filter(|it| *it != self.master).unwrap_or(MASTER_ID)
+        chosen.filter(|id| *id != self.master).unwrap_or(MASTER_ID)
     }
 
     /// Rendezvous hashing: each replica has a hash for the queue, and the highest hash wins.
@@ -87,13 +88,13 @@ impl ReadableReplicas {
                 &id.to_be_bytes(),
             ])
         };
-        self.caught_up.iter().copied().filter(|it| may(*it)).max_by_key(|it| (draw(it), *it))
+        self.caught_up.iter().copied().filter(|id| may(*id)).max_by_key(|id| (draw(id), *id))
     }
 }
 
 /// FNV-1a with one more mixing step. Never change it: replicas of all versions must compute the same hashes.
 fn fnv(parts: &[&[u8]]) -> u64 {
-    let bytes = parts.iter().flat_map(|it| it.iter().copied().chain([0]));
+    let bytes = parts.iter().flat_map(|part| part.iter().copied().chain([0]));
     let hash =
         bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
     let mixed = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
@@ -189,7 +190,7 @@ mod tests {
         let mut shares = BTreeMap::<BrokerId, usize>::new();
         before.iter().for_each(|it| *shares.entry(*it).or_default() += 1);
         assert_eq!(shares.keys().copied().collect::<Vec<_>>(), [0, 2, 3].map(BrokerId));
-        assert!(shares.values().all(|it| (70..130).contains(it)), "{shares:?}");
+        assert!(shares.values().all(|share| (70..130).contains(share)), "{shares:?}");
         // Replica 3 falls behind: the readers of the other replicas stay.
         let after = of(&view(&[BrokerId(1), BrokerId(2)]));
         for (before, after) in before.iter().zip(&after) {

@@ -13,13 +13,15 @@ pub(crate) struct RecentSkips(VecDeque<Skipped>);
 
 impl RecentSkips {
     pub(super) fn shown_at(&self, now_ms: i64) -> Vec<Skipped> {
-        self.0.iter().filter(|it| now_ms - it.at_ms < SHOWN_MS).cloned().collect()
+        self.0.iter().filter(|skip| now_ms - skip.at_ms < SHOWN_MS).cloned().collect()
     }
 
     pub(super) fn add(&mut self, mut new: Skipped) {
-        let same =
-            self.0.iter().position(|it| (&it.group, &it.topic, it.reason) == (&new.group, &new.topic, new.reason));
-        let earlier = same.and_then(|at| self.0.remove(at)).filter(|it| new.at_ms - it.at_ms < SHOWN_MS);
+        let same = self
+            .0
+            .iter()
+            .position(|skip| (&skip.group, &skip.topic, skip.reason) == (&new.group, &new.topic, new.reason));
+        let earlier = same.and_then(|at| self.0.remove(at)).filter(|earlier| new.at_ms - earlier.at_ms < SHOWN_MS);
         new.messages += earlier.map_or(0, |it| it.messages);
         if self.0.len() == MAX_SHOWN {
             self.0.pop_front();

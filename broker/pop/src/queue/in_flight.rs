@@ -111,16 +111,16 @@ impl InFlightMessages {
     pub(super) fn take_all(&mut self, offsets: Range<i64>) -> BTreeMap<i64, InFlight> {
         let mut taken = BTreeMap::new();
         while let Some((_, run)) = self.runs.range(offsets.start..).next()
-            && let Some(offset) = Some(run.first.max(offsets.start)).filter(|it| *it < offsets.end)
+            && let Some(offset) = Some(run.first.max(offsets.start)).filter(|offset| *offset < offsets.end)
         {
-            taken.extend(self.take(offset).map(|it| (offset, it)));
+            taken.extend(self.take(offset).map(|message| (offset, message)));
         }
         taken
     }
 
     /// Marks the longest due message as being copied, if it is visible at `now`. Returns it with its offset.
     pub(super) fn begin_copy(&mut self, now: i64) -> Option<(i64, InFlight)> {
-        let (_, last) = self.due.first().filter(|it| it.0 <= now)?;
+        let (_, last) = self.due.first().filter(|due| due.0 <= now)?;
         let offset = self.runs.get(last)?.first;
         let message = self.take(offset)?;
         self.len += 1;

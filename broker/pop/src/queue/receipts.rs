@@ -19,13 +19,13 @@ pub(crate) enum Issuer {
 }
 
 impl Issuer {
-    /// `began` is when this mastership began. `stored` answers when the message at the receipt's offset was stored, if
+    /// `began` is when this mastership began. `stored` returns when the message at the receipt's offset was stored, if
     /// there is one. All times are wall clock in ms.
     pub(crate) fn of(pop_time: i64, began: i64, stored: impl FnOnce() -> Option<i64>) -> Issuer {
         if pop_time >= began {
             return Issuer::ThisMaster;
         }
-        if stored().is_some_and(|it| it <= pop_time) { Issuer::EarlierMaster } else { Issuer::Doubtful }
+        if stored().is_some_and(|stored| stored <= pop_time) { Issuer::EarlierMaster } else { Issuer::Doubtful }
     }
 }
 
@@ -98,7 +98,7 @@ impl PopQueue {
     fn put_done_ahead(&mut self, offset: i64) {
         let before = self.done_ahead.range(..=offset).next_back().map(|(begin, end)| (*begin, *end));
         let end = self.done_ahead.remove(&(offset + 1)).unwrap_or(offset + 1);
-        match before.filter(|it| it.1 == offset) {
+        match before.filter(|range| range.1 == offset) {
             Some((begin, _)) => drop(self.done_ahead.insert(begin, end)),
             None if self.done_ahead.len() < MAX_DONE_AHEAD => drop(self.done_ahead.insert(offset, end)),
             None => {}

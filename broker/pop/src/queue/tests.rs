@@ -169,7 +169,7 @@ fn messages_that_are_popped_in_order_hold_up_those_behind_them() {
 }
 
 #[test]
-fn a_client_that_lost_the_answer_gets_the_same_messages_at_once() {
+fn a_client_that_lost_the_response_gets_the_same_messages_at_once() {
     let mut queue = PopQueue::new(0);
     assert_eq!(pop(&mut queue, &attempt("a"), 1, 2, 9), Ok(vec![(0, 0), (1, 0)]));
     let mut successor = PopQueue::restored(whole(&queue).expect("in flight"));

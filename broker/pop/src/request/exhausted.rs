@@ -38,8 +38,8 @@ impl Pop {
             return;
         };
         let fails_by = popped.pop_time.saturating_add(self.request.invisible_ms);
-        let is_exhausted = |it: Record<'_>| {
-            it.reconsume_times >= max_retries && fails_by.saturating_sub(it.born_timestamp) > DROPPED_AFTER_MS
+        let is_exhausted = |record: Record<'_>| {
+            record.reconsume_times >= max_retries && fails_by.saturating_sub(record.born_timestamp) > DROPPED_AFTER_MS
         };
         for (message, &offset) in found.messages.iter().zip(&found.offsets) {
             if let Ok(at) = handed_out.binary_search_by_key(&offset, |it| it.0)

@@ -1,4 +1,4 @@
-//! Lite topics. [`subscribe_lite`] says which of them a client reads, and its pop takes their messages.
+//! Lite topics. [`Pops::subscribe_lite`] says which of them a client reads, and its pop takes their messages.
 //!
 //! Each lite topic is popped in order, as a queue of its own. Its messages are acknowledged like others.
 
@@ -34,11 +34,33 @@ impl Pops {
             let remark = format!("the request names {count} subscriptions: want 1 to {MAX_IN_REQUEST}");
             return Err(OperationError::IllegalOperation(remark));
         }
-        request.subscription_set.into_iter().try_for_each(|it| change(self, it))
+        request.subscription_set.into_iter().try_for_each(|subscription| change(self, subscription))
+    }
+
+    /// The lite topics that each client reads. Their pops wait while the caller keeps the result.
+    pub fn lite_subscriptions(&self) -> impl Deref<Target = LiteSubscriptions> {
+        self.lite_topics.lock()
+    }
+
+    pub fn subscribed_light_queues(&self) -> BTreeSet<Arc<str>> {
+        self.lite_topics.lock().all_queues(monotonic_ms())
+    }
+
+    /// Ends the subscriptions that their clients have not renewed.
+    pub fn expire_lite_subscriptions(&self) {
+        self.lite_topics.lock().expire(monotonic_ms());
+    }
+
+    /// Lets the waiting pops of a group, or of one of its clients, read their lite topics again.
+    pub fn wake_lite_pops(&self, group: &str, client_id: Option<&str>) {
+        let is_meant = |client: &&LiteClient| *client.group == *group && client_id.is_none_or(|id| *client.id == *id);
+        let clients: Vec<_> = self.lite_topics.lock().clients().keys().filter(is_meant).cloned().collect();
+        clients.iter().for_each(|client| self.held.waiting.wake(&client.awaited()));
     }
 }
 
 fn change(pops: &Pops, subscription: LiteSubscription) -> Result<(), OperationError> {
+    let replica = &pops.replica;
     let LiteSubscription { action, client_id, group, topic, lite_topic_set, offset_option } = subscription;
     let illegal = |why: String| OperationError::IllegalOperation(why);
     check_id(&client_id)?;
@@ -49,8 +71,8 @@ fn change(pops: &Pops, subscription: LiteSubscription) -> Result<(), OperationEr
     }
     let is_added = matches!(action, LiteAction::PartialAdd | LiteAction::CompleteAdd);
     if is_added {
-        check(&pops.replica, &topic, &group, ANY_QUEUE)?;
-        check_bound(&pops.replica.catalog, &topic, &group)?;
+        check(replica, &topic, &group, ANY_QUEUE)?;
+        check_bound(&replica.catalog, &topic, &group)?;
     }
     let queue = |name: &String| {
         let queue = light_queue::of_lite_topic(&topic, name).map(Arc::<str>::from);
@@ -58,7 +80,7 @@ fn change(pops: &Pops, subscription: LiteSubscription) -> Result<(), OperationEr
     };
     let named: Queues = lite_topic_set.iter().map(queue).collect::<Result<_, _>>()?;
     let client = LiteClient { id: client_id.into(), group: group.as_str().into(), topic: topic.into() };
-    let policy = policy(&pops.replica.catalog, &group);
+    let policy = policy(&replica.catalog, &group);
     match action {
         LiteAction::PartialAdd if policy.is_wildcard => {
             return Err(illegal(format!("group {group} reads all lite topics already (lite.sub.wildcard)")));
@@ -81,7 +103,7 @@ fn policy(catalog: &Catalog, group: &str) -> LitePolicy {
 fn add(pops: &Pops, client: &LiteClient, policy: LitePolicy, named: &Queues, offset: Option<LiteOffset>) -> Changed {
     // Held until the group has moved, so that no pop reads from the old offset.
     let (mut subscriptions, now) = (pops.lite_topics.lock(), monotonic_ms());
-    subscriptions.change(now, client.clone(), policy.quota, |it| it.extend(named.iter().cloned()))?;
+    subscriptions.change(now, client.clone(), policy.quota, |queues| queues.extend(named.iter().cloned()))?;
     let losers = if policy.is_exclusive { subscriptions.rivals(now, client, named) } else { Vec::new() };
     for (queue, loser) in &losers {
         subscriptions.evict(queue, loser);
@@ -90,7 +112,7 @@ fn add(pops: &Pops, client: &LiteClient, policy: LitePolicy, named: &Queues, off
         }
     }
     if let Some(offset) = offset {
-        named.iter().for_each(|it| move_group(pops, it, &client.group, offset));
+        named.iter().for_each(|queue| move_group(pops, queue, &client.group, offset));
     }
     drop(subscriptions);
     losers.iter().for_each(|(queue, loser)| tell_loser(pops, queue, loser));
@@ -99,21 +121,21 @@ fn add(pops: &Pops, client: &LiteClient, policy: LitePolicy, named: &Queues, off
 
 fn remove(pops: &Pops, client: &LiteClient, policy: LitePolicy, named: &Queues) -> Changed {
     let (mut subscriptions, now) = (pops.lite_topics.lock(), monotonic_ms());
-    let removed = subscriptions.change(now, client.clone(), policy.quota, |it| *it = &*it - named)?;
+    let removed = subscriptions.change(now, client.clone(), policy.quota, |queues| *queues = &*queues - named)?;
     if policy.resets_on_unsubscribe {
-        removed.iter().for_each(|it| rewind(pops, it, &client.group));
+        removed.iter().for_each(|queue| rewind(pops, queue, &client.group));
     }
     Ok(())
 }
 
-/// Takes nothing from other clients. One that repeats what it has lost has missed the notice, and gets it again.
+/// Takes nothing from other clients. A client that repeats what it has lost has missed the notice, and gets it again.
 fn replace(pops: &Pops, client: &LiteClient, policy: LitePolicy, named: &Queues) -> Changed {
     let (mut subscriptions, now) = (pops.lite_topics.lock(), monotonic_ms());
     let rivals = if policy.is_exclusive { subscriptions.rivals(now, client, named) } else { Vec::new() };
     let lost: Queues = rivals.into_iter().map(|it| it.0).collect();
-    subscriptions.change(now, client.clone(), policy.quota, |it| *it = named - &lost)?;
+    subscriptions.change(now, client.clone(), policy.quota, |queues| *queues = named - &lost)?;
     drop(subscriptions);
-    lost.iter().for_each(|it| tell_loser(pops, it, client));
+    lost.iter().for_each(|queue| tell_loser(pops, queue, client));
     Ok(())
 }
 
@@ -125,31 +147,6 @@ fn tell_loser(pops: &Pops, queue: &str, loser: &LiteClient) {
     let lite_topic = light_queue::split(queue).unwrap_or_default().1;
     let connections = pops.groups.clients().connections_of(&loser.id);
     connections.into_iter().for_each(|connection| pops.consumers.unsubscribe(connection, loser, lite_topic));
-}
-
-impl Pops {
-    /// The lite topics that each client reads. Their pops wait while the caller keeps the result.
-    pub fn lite_subscriptions(&self) -> impl Deref<Target = LiteSubscriptions> {
-        self.lite_topics.lock()
-    }
-
-    pub fn subscribed_light_queues(&self) -> BTreeSet<Arc<str>> {
-        self.lite_topics.lock().all_queues(monotonic_ms())
-    }
-
-    /// Ends the subscriptions that their clients have not renewed.
-    pub fn expire_lite_subscriptions(&self) {
-        self.lite_topics.lock().expire(monotonic_ms());
-    }
-}
-
-impl Pops {
-    /// Lets the waiting pops of a group, or of one of its clients, read their lite topics again.
-    pub fn wake_lite_pops(&self, group: &str, client_id: Option<&str>) {
-        let is_meant = |it: &&LiteClient| *it.group == *group && client_id.is_none_or(|id| *it.id == *id);
-        let clients: Vec<_> = self.lite_topics.lock().clients().keys().filter(is_meant).cloned().collect();
-        clients.iter().for_each(|it| self.held.waiting.wake(&it.awaited()));
-    }
 }
 
 fn check_id(client_id: &str) -> Result<(), OperationError> {
@@ -168,13 +165,13 @@ fn move_group(pops: &Pops, queue: &Arc<str>, group: &str, to: LiteOffset) {
         (LiteOffsetKind::Policy, 1) => Some(min),
         (LiteOffsetKind::Policy, 2) => Some(max),
         (LiteOffsetKind::Offset, offset) => Some(offset),
-        (LiteOffsetKind::TailN, count) => committed.map(|it| it.saturating_sub(count)),
+        (LiteOffsetKind::TailN, count) => committed.map(|committed| committed.saturating_sub(count)),
         (LiteOffsetKind::Timestamp, time) => {
             Some(replica.queues.get(queue, light_queue::QUEUE_ID).local_offset_by_time(time))
         }
         (LiteOffsetKind::Policy, _) => None,
     };
-    if let Some(offset) = offset.map(|it| it.clamp(min, max)).filter(|it| Some(*it) != committed) {
+    if let Some(offset) = offset.map(|offset| offset.clamp(min, max)).filter(|offset| Some(*offset) != committed) {
         reset(pops, queue, group, offset);
     }
 }
@@ -198,7 +195,7 @@ pub(super) fn queues(pops: &Pops, client: &LiteClient) -> Vec<Arc<str>> {
     pops.lite_topics.lock().queues(monotonic_ms(), client)
 }
 
-/// The same, with each light queue in place of a wildcard.
+/// Like [`queues()`], with each light queue in place of a wildcard.
 pub(super) fn readable_queues(pops: &Pops, client: &LiteClient) -> Vec<Arc<str>> {
     match policy(&pops.replica.catalog, &client.group).is_wildcard {
         true => pops.replica.queues.local_topics(&light_queue::wildcard(&client.topic)),
@@ -213,14 +210,15 @@ impl Pop {
         caller: Arc<dyn Caller>,
         mut request: PopRequest,
     ) -> Result<Pop, OperationError> {
+        let replica = &pops.replica;
         let id = request.lite_client.take().unwrap_or_default().into();
         // A client may have subscribed before the first message, when there was no queue to keep an offset for.
         let request =
             PopRequest { begins_at_end: false, queue_id: ANY_QUEUE, in_order: true, expression: None, ..request };
-        let pop = Pop::new(master, &pops.replica, caller, request)?;
-        check_bound(&pops.replica.catalog, &pop.from.topic, &pop.from.group)?;
+        let pop = Pop::new(master, replica, caller, request)?;
+        check_bound(&replica.catalog, &pop.from.topic, &pop.from.group)?;
         let (group, topic) = (pop.from.group.clone(), pop.from.topic.clone());
-        let (policy, client) = (policy(&pops.replica.catalog, &group), LiteClient { id, group, topic });
+        let (policy, client) = (policy(&replica.catalog, &group), LiteClient { id, group, topic });
         if policy.is_wildcard {
             check_id(&client.id)?;
             read_all(pops, &client, policy)?;
@@ -254,7 +252,7 @@ impl Pop {
     }
 }
 
-/// Whether the group has not finished all messages of a light queue. This costs less than to pop it in vain.
+/// Whether the group has not finished all messages of a light queue. This costs less than an empty pop.
 fn has_unfinished(catalog: &Catalog, queues: &queues::Queues, queue: &str, group: &str) -> bool {
     let Some((_, end)) = queues.get(queue, light_queue::QUEUE_ID).bounds() else { return false };
     // A pop moves an offset back that is beyond the end.

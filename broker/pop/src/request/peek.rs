@@ -1,7 +1,7 @@
-//! Operations of consumers that take no message: [`notification`] waits until there is one, [`peek`] reads without
-//! taking, and [`count_waiting`] counts the pops that wait. Each takes the pop that it asks about.
+//! Operations of consumers that take no message: [`Pops::notification`] waits until there is one, [`Pops::peek`] reads
+//! without taking, and [`Pops::count_waiting`] counts the pops that wait. Each takes the pop that it asks about.
 
-use super::{PollResult, PopRequest, RECHECK_INTERVAL, awaited, deadline, is_end_of_slice, limits, order};
+use super::{PollResult, PopRequest, RECHECK_INTERVAL, awaited, deadline, end_slice, is_end_of_slice, limits, order};
 use crate::Pops;
 use crate::check::{PoppedTopic, check};
 use crate::queue::PopOrder;
@@ -19,9 +19,36 @@ impl Pops {
         let pops = self.clone();
         Eventual::later(async move { Ok(notified(&pops, connection, request, &from).await) })
     }
+
+    /// Returns the next messages, and how many are unread in all.
+    pub fn peek(&self, request: &PopRequest) -> Result<(Vec<MessageBytes>, i64), OperationError> {
+        let replica = &self.replica;
+        let from = check(replica, &request.topic, &request.group, request.queue_id)?;
+        let max = request.max_messages.max(1) as usize;
+        let max_bytes = replica.largest_read();
+        let (mut messages, mut bytes, mut rest_num) = (Vec::new(), 0, 0);
+        for queue in queues(replica, &from, request.queue_id) {
+            let unread = self.unpopped(&queue, &PopOrder::Any);
+            rest_num += unread;
+            if unread > 0 && messages.len() < max && bytes < max_bytes {
+                let source = replica.queues.get(&queue.topic, queue.queue_id);
+                let limit = ReadLimit { messages: max - messages.len(), bytes: max_bytes - bytes };
+                let own = OwnRetries { filter: &ByTags(&|_| true), topic: &queue.topic, group: &queue.group };
+                let found = source.read(&queue.group, source.end() - unread, limit, &own);
+                bytes += found.messages.iter().map(|it| it.len()).sum::<usize>();
+                messages.extend(found.messages);
+            }
+        }
+        Ok((messages, rest_num))
+    }
+
+    pub fn count_waiting(&self, request: &PopRequest) -> Result<usize, OperationError> {
+        let from = check(&self.replica, &request.topic, &request.group, request.queue_id)?;
+        Ok(self.held.waiting.count(&awaited(&from, request.queue_id)))
+    }
 }
 
-async fn notified(pops: &Pops, connection: u64, request: PopRequest, from: &PoppedTopic) -> PollResult {
+async fn notified(pops: &Pops, connection: ConnectionId, request: PopRequest, from: &PoppedTopic) -> PollResult {
     let order = order(request.in_order, request.attempt_id);
     if has_messages(pops, from, request.queue_id, &order).await {
         return PollResult::HasMessages;
@@ -35,16 +62,17 @@ async fn notified(pops: &Pops, connection: u64, request: PopRequest, from: &Popp
 }
 
 async fn wait(pops: &Pops, from: &PoppedTopic, queue_id: i32, order: &PopOrder, deadline: Instant) -> PollResult {
-    let (awaited, retry_topics) = (awaited(from, queue_id), from.retry_topics(&pops.replica));
+    let replica = &pops.replica;
+    let (awaited, retry_topics) = (awaited(from, queue_id), from.retry_topics(replica));
     let id = pops.held.notifications.next_id();
     loop {
-        // Register before the look, so that no message in between is missed.
-        let waiting = pops.held.notifications.wait(&awaited, &retry_topics, id, limits(&pops.replica.live()));
+        // Register before the check, so that no message in between is missed.
+        let waiting = pops.held.notifications.wait(&awaited, &retry_topics, id, limits(&replica.live()));
         let Some(mut waiting) = waiting else { return PollResult::Full };
         if has_messages(pops, from, queue_id, order).await {
             return PollResult::HasMessages;
         }
-        if Instant::now() >= deadline || pops.groups.long_polling().is_closed() || !pops.replica.serves_groups() {
+        if Instant::now() >= deadline || pops.groups.long_polling().is_closed() || !replica.serves_groups() {
             return PollResult::Nothing;
         }
         tokio::select! {
@@ -79,36 +107,8 @@ async fn has_messages(pops: &Pops, from: &PoppedTopic, queue_id: i32, order: &Po
             return true;
         }
         if is_end_of_slice(at) {
-            super::end_slice().await;
+            end_slice().await;
         }
     }
     false
-}
-
-impl Pops {
-    /// Returns the next messages, and how many are unread in all.
-    pub fn peek(&self, request: &PopRequest) -> Result<(Vec<MessageBytes>, i64), OperationError> {
-        let from = check(&self.replica, &request.topic, &request.group, request.queue_id)?;
-        let max = request.max_messages.max(1) as usize;
-        let max_bytes = self.replica.largest_read();
-        let (mut messages, mut bytes, mut rest_num) = (Vec::new(), 0, 0);
-        for queue in queues(&self.replica, &from, request.queue_id) {
-            let unread = self.unpopped(&queue, &PopOrder::Any);
-            rest_num += unread;
-            if unread > 0 && messages.len() < max && bytes < max_bytes {
-                let source = self.replica.queues.get(&queue.topic, queue.queue_id);
-                let limit = ReadLimit { messages: max - messages.len(), bytes: max_bytes - bytes };
-                let own = OwnRetries { filter: &ByTags(&|_| true), topic: &queue.topic, group: &queue.group };
-                let found = source.read(&queue.group, source.end() - unread, limit, &own);
-                bytes += found.messages.iter().map(|it| it.len()).sum::<usize>();
-                messages.extend(found.messages);
-            }
-        }
-        Ok((messages, rest_num))
-    }
-
-    pub fn count_waiting(&self, request: &PopRequest) -> Result<usize, OperationError> {
-        let from = check(&self.replica, &request.topic, &request.group, request.queue_id)?;
-        Ok(self.held.waiting.count(&awaited(&from, request.queue_id)))
-    }
 }

@@ -1,6 +1,6 @@
 //! Takes messages for a pop from the queues of its topic and of the group's retry topics.
 
-use super::{Pop, is_end_of_slice};
+use super::{Pop, end_slice, is_end_of_slice, lite};
 use crate::Pops;
 use crate::check::PoppedTopic;
 use crate::message::with_handle;
@@ -27,7 +27,7 @@ use std::time::Instant;
 
 /// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
 const MAX_FILTERED_READS: usize = 16;
-/// They also get it when the pop's filter has examined this many bytes.
+/// They also get their turn when the pop's filter has examined this many bytes.
 const MAX_EXAMINED: usize = 4 << 20;
 
 /// What a pop has taken.
@@ -68,7 +68,9 @@ impl Popped {
     /// Leaves the other messages to waiting pops. Pops that have found nothing would wake each other without end.
     pub(super) fn wake_others(&mut self, held_pops: &HeldPops) {
         let left = std::mem::take(&mut self.left);
-        left.iter().filter(|_| self.has_messages()).for_each(|it| held_pops.wake(it));
+        if self.has_messages() {
+            left.iter().for_each(|queue| held_pops.wake(queue));
+        }
     }
 
     fn leave(&mut self, queue: &GroupQueue, messages: i64) {
@@ -121,7 +123,7 @@ impl Pop {
             return popped;
         };
         let topics = match &self.lite {
-            Some(client) => super::lite::readable_queues(pops, client),
+            Some(client) => lite::readable_queues(pops, client),
             None => self
                 .from
                 .retry_topics(&pops.replica)
@@ -181,6 +183,7 @@ impl Pop {
     /// A share of the pops begins with the retry topics (`popFromRetryProbability`), so that neither kind of message
     /// waits for the end of the other.
     async fn take_from_queues(&self, pops: &Arc<Pops>) -> Popped {
+        let replica = &pops.replica;
         let mut popped = Popped { pop_time: wall_ms(), other_members: self.other_members(pops), ..Popped::default() };
         if self.state().is_none() {
             return popped;
@@ -190,12 +193,12 @@ impl Pop {
             return popped;
         }
         // A pop in order makes no retries, but an operator may have sent a dead letter again.
-        let retries = self.from.retry_topics(&pops.replica);
+        let retries = self.from.retry_topics(replica);
         pops.groups.retry_readers().pops(&self.from.group, &self.from.topic);
         let by_priority = self.order == PopOrder::Any && self.from.priority_factor.is_some_and(by_chance);
         let retries_first = by_chance(match by_priority {
-            true => pops.replica.live().pop_from_retry_probability_for_priority,
-            false => pops.replica.live().pop_from_retry_probability,
+            true => replica.live().pop_from_retry_probability_for_priority,
+            false => replica.live().pop_from_retry_probability,
         });
         if retries_first {
             self.read_retries(pops, &retries, &mut popped).await;
@@ -264,7 +267,7 @@ impl Pop {
         self.filter.shrink();
         popped.wake_others(held_pops);
         let _counted = self.caller.reserve(popped.body.capacity());
-        super::end_slice().await;
+        end_slice().await;
         true
     }
 
@@ -291,7 +294,7 @@ impl Pop {
             let (from, authority, began) = (claim.from, master_authority(replica), Instant::now());
             let barrier = self.barrier(replica, &queue).unwrap_or(i64::MAX);
             if from >= barrier {
-                claim.state.with_table(|it| it.release(&queue));
+                claim.state.with_table(|table| table.release(&queue));
                 popped.is_held_up = true;
                 return;
             }
@@ -388,7 +391,7 @@ impl Pop {
                 return self.hand_out(pops, claim, found, popped);
             }
             popped.lacks_memory = true;
-            state.with_table(|it| it.release(queue));
+            state.with_table(|table| table.release(queue));
             popped.leave(queue, found.max_offset - from);
             return Next::Leave;
         }
@@ -409,19 +412,22 @@ impl Pop {
     }
 
     fn hand_out(&self, pops: &Pops, claim: &Claim<'_>, found: &GetResult, popped: &mut Popped) -> Next {
+        let replica = &pops.replica;
         let Claim { ref state, queue, from } = *claim;
         let read = ReadMessages { from, wanted: &found.offsets, next: found.next_begin_offset };
         let visible_at = popped.pop_time.saturating_add(self.request.invisible_ms.max(0));
-        let mut counts = state.with_table(|it| it.hand_out(queue, &self.order, read, popped.pop_time, visible_at));
-        self.withhold_exhausted(&pops.replica, queue, found, popped, &mut counts);
+        let mut counts =
+            state.with_table(|table| table.hand_out(queue, &self.order, read, popped.pop_time, visible_at));
+        self.withhold_exhausted(replica, queue, found, popped, &mut counts);
         if counts.is_empty() {
             return Next::ReadAgain;
         }
         let offsets: Vec<i64> = counts.iter().map(|it| it.0).collect();
         self.note(pops, queue, from..found.next_begin_offset, &counts);
         popped.body.reserve(found.messages.iter().map(|it| it.len()).sum());
-        let messages = found.messages.iter().zip(&found.offsets).filter(|it| offsets.binary_search(it.1).is_ok());
-        messages.for_each(|(message, offset)| self.add(&pops.replica, claim, message, *offset, popped));
+        let messages =
+            found.messages.iter().zip(&found.offsets).filter(|message| offsets.binary_search(message.1).is_ok());
+        messages.for_each(|(message, offset)| self.add(replica, claim, message, *offset, popped));
         popped.messages += offsets.len();
         if self.lite.is_some() {
             popped.info.add_lite_counts(&counts);
@@ -431,7 +437,7 @@ impl Pop {
                 popped.info.add_counts(&queue.topic, queue.queue_id, &counts);
             }
         }
-        popped.leave(queue, end(&pops.replica.queues, queue, found) - found.next_begin_offset);
+        popped.leave(queue, end(&replica.queues, queue, found) - found.next_begin_offset);
         Next::Leave
     }
 
@@ -470,8 +476,8 @@ fn by_chance(percent: i32) -> bool {
     fastrand::i32(0..100) < percent
 }
 
-/// The end of a queue after a read of it. A message that came during the read has woken another pop in vain, because
-/// that one could not claim the queue.
+/// The end of a queue after a read of it. A message that came during the read has woken another pop, which could not
+/// claim the queue.
 fn end(queues: &Queues, queue: &GroupQueue, found: &GetResult) -> i64 {
     queues.get(&queue.topic, queue.queue_id).local_bounds().map_or(found.max_offset, |(_, end)| end)
 }

@@ -29,14 +29,14 @@ impl PopRecord {
 
     /// `None` for a message that is no record of a pop.
     pub(crate) fn tagged(tags: &str) -> Option<PopRecord> {
-        Self::TAGS.iter().find(|it| it.0 == tags).map(|it| it.1)
+        Self::TAGS.iter().find(|kind| kind.0 == tags).map(|it| it.1)
     }
 
     /// Whether a message with this tags code may be a record of a pop. In the timer topic a Baton broker writes when
     /// the message is due, which does not tell its tags.
     pub(crate) fn may_be(tags_code: i64) -> bool {
         let is_timer = TimerRank::from_tags_code(tags_code).is_some();
-        is_timer || Self::TAGS.iter().any(|it| properties::tags_code(Some(it.0)) == tags_code)
+        is_timer || Self::TAGS.iter().any(|kind| properties::tags_code(Some(kind.0)) == tags_code)
     }
 }
 
@@ -91,7 +91,7 @@ impl PopRecords {
                 if self.popped < MAX_MESSAGES.get() {
                     self.popped += point.open_offsets().len().max(1);
                     self.check_points.insert((id, point.invisible_time), point);
-                } else if self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it) {
+                } else if self.dropped_from.get(&id.queue).is_none_or(|from| id.start_offset < *from) {
                     self.dropped_from.insert(id.queue, id.start_offset);
                 }
             }
@@ -115,7 +115,7 @@ impl PopRecords {
     pub(super) fn unfinished(self) -> Unfinished {
         let PopRecords { check_points, acks, finished, dropped_from: mut again_from, .. } = self;
         let mut open = Vec::new();
-        for ((id, _), point) in check_points.into_iter().filter(|it| !finished.contains(&it.0)) {
+        for ((id, _), point) in check_points.into_iter().filter(|check_point| !finished.contains(&check_point.0)) {
             let acked = acks.get(&id);
             let message = InFlight {
                 pop_time: point.pop_time,
@@ -125,7 +125,8 @@ impl PopRecords {
                 is_suspended: point.suspend,
                 is_timed_by_consumer: false,
             };
-            let offsets = point.open_offsets().into_iter().filter(|it| !acked.is_some_and(|acked| acked.contains(it)));
+            let offsets =
+                point.open_offsets().into_iter().filter(|offset| !acked.is_some_and(|acked| acked.contains(offset)));
             match again_from.get_mut(&id.queue) {
                 Some(from) => *from = offsets.fold(*from, i64::min),
                 None => open.extend(offsets.map(|offset| OpenMessage { queue: id.queue.clone(), offset, message })),

@@ -11,15 +11,15 @@ const MAX_ENTRIES: usize = 65_536;
 
 #[derive(Debug, Default)]
 pub(crate) struct RetryResponses {
-    /// By a first copy's place in the log: the connection whose retry was answered last.
+    /// By a first copy's position in the log: the connection whose retry has had the last response.
     responses: BTreeMap<LogOffset, SocketAddr>,
-    /// Stored sends that were not answered with a success: by beginning and connection, where each ends.
+    /// Stored sends that got no success: by beginning and connection, where each ends.
     failed: BTreeMap<(LogOffset, SocketAddr), LogOffset>,
 }
 
 impl RetryResponses {
     /// Whether a send from `sender` repeats `first`. A client retries until it has a success. So a connection that has
-    /// got one, or still waits for the response in time, sends a new message.
+    /// got a success, or still waits for the response in time, sends a new message.
     pub(super) fn takes_for_retry(&mut self, first: &Record<'_>, sender: SocketAddr, is_overdue: bool) -> bool {
         let was_sent = first.born_host == sender || self.responses.insert(LogOffset::of(first), sender) == Some(sender);
         if self.responses.len() > MAX_ENTRIES {

@@ -21,10 +21,10 @@ impl ComingQueues {
         exists: impl Fn(&str) -> bool,
     ) -> bool {
         self.0.retain(|name, since| now < *since + COUNTS_MS && !exists(name));
-        let new: Vec<_> = names.iter().filter(|it| !self.0.contains_key(**it) && !exists(it)).collect();
+        let new: Vec<_> = names.iter().filter(|name| !self.0.contains_key(**name) && !exists(name)).collect();
         let fits = new.is_empty() || self.0.len() + new.len() <= room;
         if fits {
-            self.0.extend(new.into_iter().map(|it| (it.to_string(), now)));
+            self.0.extend(new.into_iter().map(|name| (name.to_string(), now)));
         }
         fits
     }

@@ -28,7 +28,7 @@ impl OwedBytes {
         self.measured + self.appended + self.all_delayed
     }
 
-    /// Whether the caller is to measure now. If so, it passes the result on to [`OwedBytes::measured`].
+    /// Whether the caller is to measure now. If so, the caller passes the result on to [`OwedBytes::measured`].
     pub(crate) fn begins_measurement(&mut self, now: Millis, limit: u64) -> bool {
         let max_age = if self.bytes(now) >= limit { MAX_AGE_AT_LIMIT } else { MAX_AGE };
         let is_due = self.measured_at.is_none_or(|at| now >= at + max_age);

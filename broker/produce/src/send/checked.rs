@@ -27,7 +27,7 @@ pub(super) struct Send {
 }
 
 /// Ends when a send may be appended: its topic exists on every slave (S13), and its master can tell whether it is a
-/// repeat.
+/// retry.
 pub type Prerequisite = BoxFuture<'static, Result<(), OperationError>>;
 
 pub fn check_size(config: &Config, bytes: usize) -> Result<(), OperationError> {

@@ -15,7 +15,7 @@ pub(super) fn as_new(given: &str, pairs: &Pairs<'_>, topic: &str, producer_group
     }
     // RocketMQ leaves the mark of a prepared message in the committed one. A client that begins a transaction writes
     // its own group beside it. A broker that passes an open transaction on does not, but no consumer has had that one.
-    let was_consumed = [properties::MIN_OFFSET, properties::POP_CK].iter().any(|it| pairs.get(it).is_some());
+    let was_consumed = [properties::MIN_OFFSET, properties::POP_CK].iter().any(|name| pairs.get(name).is_some());
     let begins_transaction = pairs.get(properties::TRANSACTION_PREPARED).is_some()
         && (!was_consumed || pairs.get(properties::PRODUCER_GROUP) == Some(producer_group));
     let is_of_other_parent = |name: &str| light_queue::parent(name).is_some_and(|parent| parent != topic);

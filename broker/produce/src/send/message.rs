@@ -87,7 +87,9 @@ impl Send {
         let (mut unique_key, mut added_keys, mut new_queues) = (None, Vec::new(), BTreeSet::new());
         let begin = messages.len();
         messages.reserve(batch.len());
-        for (flag, body, properties) in batch.iter().map(|it| (it.flag, &it.body, &*it.properties)).chain(single) {
+        for (flag, body, properties) in
+            batch.iter().map(|message| (message.flag, &message.body, &*message.properties)).chain(single)
+        {
             let sent = given::in_batch(properties, &of_batch);
             let sent = with_lite_topic(config, &sent)?;
             let new;
@@ -182,7 +184,7 @@ impl Send {
         Ok(due.map_or(Wait::Nothing, |_| Wait::Time { now }))
     }
 
-    /// The message as it is stored while it waits.
+    /// The message as it is stored until it is due or committed.
     fn deferred(&self, replica: &Replica, message: Message, wait: Wait) -> Result<Message, OperationError> {
         let now = match wait {
             Wait::Nothing => return Ok(message),
@@ -206,7 +208,9 @@ impl Send {
 
     fn queue(&self, config: &TopicConfig) -> Result<i32, OperationError> {
         let queues = config.read_queue_nums.max(config.write_queue_nums);
-        if let Some(priority) = self.priority(config).filter(|_| queues > 0) {
+        if queues > 0
+            && let Some(priority) = self.priority(config)
+        {
             // The highest priority must not go to a queue that nobody reads.
             return Ok(priority.min(config.read_queue_nums.min(config.write_queue_nums) - 1).max(0));
         }
@@ -226,7 +230,7 @@ impl Send {
     /// `None` unless both the topic and the send have one.
     fn priority(&self, config: &TopicConfig) -> Option<i32> {
         let given = has_priorities(config).then_some(&self.request.properties)?;
-        properties::get(given, properties::PRIORITY)?.parse().ok().filter(|it| *it >= 0)
+        properties::get(given, properties::PRIORITY)?.parse().ok().filter(|priority| *priority >= 0)
     }
 
     fn inner(&self) -> Result<Vec<proto::batch::BatchMessage>, OperationError> {
@@ -240,7 +244,7 @@ impl Send {
             return Err(illegal("it is empty".into()));
         }
         let max = light_queue::MOST_IN_SEND;
-        if inner.iter().flat_map(|it| light_queue::wanted(&self.topic, &it.properties)).nth(max).is_some() {
+        if inner.iter().flat_map(|message| light_queue::wanted(&self.topic, &message.properties)).nth(max).is_some() {
             return Err(illegal(format!("its messages name more than {max} light queues")));
         }
         Ok(inner)
@@ -263,7 +267,7 @@ impl Send {
             (properties::TRACE_ON, if replica.live().trace_on { "true" } else { "false" }),
             (properties::CLUSTER, replica.config.broker_cluster_name.as_str()),
         ];
-        let has_own = own.iter().any(|it| pairs.get(it.0).is_some());
+        let has_own = own.iter().any(|property| pairs.get(property.0).is_some());
         for (name, value) in own {
             if has_own {
                 stored = properties::set(&stored, name, value);
@@ -383,7 +387,7 @@ impl Send {
         if self.is_prepared(pairs) {
             return self.check_prepared(sends, given);
         }
-        // No queue has a place for a record with this mark, so nobody would ever see it.
+        // No queue has an entry for a record with this mark, so nobody would ever see it.
         if sys_flag & sys_flag::TRANSACTION_PREPARED != 0 {
             let remark = "the message is marked as prepared, but does not have the property TRAN_MSG=true";
             return Err(OperationError::IllegalMessage(remark.into()));
@@ -394,7 +398,7 @@ impl Send {
         Ok(())
     }
 
-    #[allow(clippy::too_many_arguments)] // each is one field of the record
+    #[expect(clippy::too_many_arguments, reason = "each is one field of the record")]
     fn message(
         &self,
         store_host: SocketAddr,

@@ -1,7 +1,7 @@
-//! Recognizes sends for the retry topic of a pop: a message that an acting slave passes on (`waiting::escape`),
-//! and a dead letter that an operator sends again.
+//! Recognizes sends for the retry topic of a pop: a message that an acting slave passes on
+//! ([`timers::append_or_send`]), and a dead letter that an operator sends again.
 //!
-//! Its retry topic is named after a group and a topic, not after a group alone. The send names that group as its
+//! Such a topic is named after a group and a topic, not after a group alone. The send names that group as its
 //! producer's.
 
 use super::request::SendRequest;
@@ -18,7 +18,9 @@ use queues::Replica;
 pub(super) fn is_pop_retry(replica: &Replica, send: &SendRequest) -> Result<bool, OperationError> {
     let (group, retry) = (&send.group, &send.topic);
     // With retry topics of retry topics a consumer could create topics without end.
-    let Some(popped) = popped_topic(group, retry).filter(|it| !it.starts_with(RETRY_PREFIX)) else { return Ok(false) };
+    let Some(popped) = popped_topic(group, retry).filter(|topic| !topic.starts_with(RETRY_PREFIX)) else {
+        return Ok(false);
+    };
     let settings = replica.catalog.settings();
     let is_group = |name: &str| settings.groups.get(name).is_some();
     let is_valid = validate_group(group).is_ok() && retry.len() <= MAX_RETRY_TOPIC;
@@ -42,14 +44,15 @@ pub(super) fn is_pop_retry(replica: &Replica, send: &SendRequest) -> Result<bool
 /// The retry topic in which a group finds a dead letter, if it had popped the message or pops now. `None` if it finds
 /// the message in its own retry topic. Fails if it would find it nowhere.
 pub(super) fn for_dead_letter(sends: &Sends, group: &str, given: &str) -> Result<Option<String>, OperationError> {
+    let replica = &sends.replica;
     let Some(origin) = properties::get(given, properties::RETRY_TOPIC) else { return Ok(None) };
     let topic = popped_topic(group, origin).unwrap_or(origin);
     let is_connected_as = |test: &dyn Fn(&Consumers) -> bool| sends.groups.clients().consumers(group).is_some_and(test);
-    if is_connected_as(&|it| it.topics().contains(&*retry_topic(group))) {
+    if is_connected_as(&|consumers| consumers.topics().contains(&*retry_topic(group))) {
         return Ok(None);
     }
-    if check_bound(&sends.replica.catalog, topic, group).is_ok() {
-        let name = light_queue::lite_topic(given).and_then(|it| light_queue::of_lite_topic(topic, it));
+    if check_bound(&replica.catalog, topic, group).is_ok() {
+        let name = light_queue::lite_topic(given).and_then(|name| light_queue::of_lite_topic(topic, name));
         return Err(OperationError::IllegalMessage(format!(
             "group {group} reads lite topics, which have no retry topic: send the message to topic {topic} anew, or \
              move the group back with `mqadmin resetOffsetByTime -g {group} -c {topic} -t '{}' -s TIME`",
@@ -57,10 +60,10 @@ pub(super) fn for_dead_letter(sends: &Sends, group: &str, given: &str) -> Result
         )));
     }
     let had_popped = properties::get(given, properties::ORIGIN_GROUP) == Some(group);
-    let has_topic = sends.replica.catalog.settings().topics.get(topic).is_some() && !topic.starts_with(RETRY_PREFIX);
+    let has_topic = replica.catalog.settings().topics.get(topic).is_some() && !topic.starts_with(RETRY_PREFIX);
     let is_popped = has_topic && (had_popped || is_connected_as(&Consumers::only_pop));
-    Ok(retry_topics(&sends.replica, group, topic)
+    Ok(retry_topics(replica, group, topic)
         .into_iter()
         .next()
-        .filter(|it| is_popped && it.len() <= MAX_RETRY_TOPIC))
+        .filter(|retry| is_popped && retry.len() <= MAX_RETRY_TOPIC))
 }

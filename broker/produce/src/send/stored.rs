@@ -1,4 +1,4 @@
-//! Puts the messages of sends into the log, or finds them there, and says where they are. Begin with [`store`].
+//! Appends the messages of sends, or finds them in the log, and says where they are. Begin with [`store`].
 
 use super::PerSend;
 use super::checked::Send;
@@ -63,6 +63,49 @@ impl Ready {
             evidence,
         }
     }
+
+    fn has_present_layout(&self, replica: &Replica) -> bool {
+        let (settings, set) = (replica.catalog.settings(), &replica.config.broker_name);
+        self.layout
+            .is_none_or(|layout| settings.declaration.topic(&self.topic).is_some_and(|topic| topic.takes(set, layout)))
+    }
+
+    /// The send's messages are those of `appended` from the index `first` on.
+    fn appended(&mut self, replica: &Replica, appended: &Appended, first: usize) -> Stored {
+        let (offsets, later) = appended.offsets[first..].split_at(self.encoded.count);
+        let response = Accepted {
+            offset_ids: joined(offsets.iter().map(|offset| offset_message_id(&replica.store_host, *offset))),
+            queue_id: self.encoded.queue_id,
+            queue_offset: appended.queue_offsets[first],
+            unique_key: self.encoded.unique_key.take(),
+            recall_handle: self.encoded.recall_handle.take(),
+        };
+        let end = later.first().copied().unwrap_or(appended.end);
+        Stored {
+            response,
+            position: LogPosition { epoch: appended.epoch, begin: offsets[0], end },
+            is_retry: self.is_retry,
+            added_keys: std::mem::take(&mut self.encoded.added_keys),
+        }
+    }
+
+    /// The response for the first messages of the send, of which the log has these copies, and their number.
+    fn found(&mut self, replica: &Replica, epoch: Epoch, copies: &[LogSlice]) -> Option<(Stored, usize)> {
+        let copies: Vec<_> = copies.iter().map_while(|bytes| Record::decode(bytes).ok()).collect();
+        let first = copies.first()?;
+        let real_queue =
+            properties::get(first.properties, properties::REAL_QUEUE_ID).and_then(|text| text.parse().ok());
+        let response = Accepted {
+            offset_ids: joined(copies.iter().map(Record::offset_message_id)),
+            queue_id: real_queue.filter(|_| first.topic != self.topic).unwrap_or(first.queue_id),
+            queue_offset: first.queue_offset,
+            unique_key: self.encoded.unique_key.take(),
+            recall_handle: timers::recall_handle(first.topic, first.properties, &replica.config.broker_name),
+        };
+        let end = copies.iter().map(LogOffset::behind).max()?.get();
+        let position = LogPosition { epoch, begin: first.physical_offset, end };
+        Some((Stored { response, position, is_retry: self.is_retry, added_keys: Vec::new() }, copies.len()))
+    }
 }
 
 type Outcomes = PerSend<Result<Stored, OperationError>>;
@@ -113,7 +156,8 @@ fn store_together(
         }
         // Ask this first: within one epoch the log of a master is not truncated.
         mastership.writer.check_open().map_err(failure)?;
-        let fingerprints: SmallVec<_, USUAL_MESSAGES> = messages.iter().map(|it| replica.log.fingerprint(it)).collect();
+        let fingerprints: SmallVec<_, USUAL_MESSAGES> =
+            messages.iter().map(|message| replica.log.fingerprint(message)).collect();
         let recent = replica.log.recent_messages(replica.config.deduplication_window_messages);
         if let [send] = ready {
             let copies = first_copies(sends, &recent, messages, &fingerprints, send.evidence, send.encoded.has_queue);
@@ -132,7 +176,7 @@ fn store_together(
     }
     if let Some((beginning, _)) = &found {
         // A batch keeps its order only within one queue.
-        new.iter_mut().for_each(|it| it.queue_id = beginning.response.queue_id);
+        new.iter_mut().for_each(|message| message.queue_id = beginning.response.queue_id);
         ready[0].encoded.count = new.len();
     } else {
         // After the lookup, because a limit must not refuse a send of which anything is stored.
@@ -181,51 +225,8 @@ fn retry_each_other(ready: &[Ready], fingerprints: &[Fingerprint]) -> bool {
     let firsts = ready.iter().scan(0, |next, send| Some(std::mem::replace(next, *next + send.encoded.count)));
     let mut all = ready.iter().zip(firsts.clone()).filter(|(send, _)| send.evidence.has_unique_ids());
     all.any(|(_, own)| {
-        firsts.clone().take_while(|it| *it < own).any(|it| fingerprints.get(it) == fingerprints.get(own))
+        firsts.clone().take_while(|first| *first < own).any(|first| fingerprints.get(first) == fingerprints.get(own))
     })
-}
-
-impl Ready {
-    fn has_present_layout(&self, replica: &Replica) -> bool {
-        let (settings, set) = (replica.catalog.settings(), &replica.config.broker_name);
-        self.layout.is_none_or(|layout| settings.declaration.topic(&self.topic).is_some_and(|it| it.takes(set, layout)))
-    }
-
-    /// The send's messages are those of `appended` from the index `first` on.
-    fn appended(&mut self, replica: &Replica, appended: &Appended, first: usize) -> Stored {
-        let (offsets, later) = appended.offsets[first..].split_at(self.encoded.count);
-        let response = Accepted {
-            offset_ids: joined(offsets.iter().map(|it| offset_message_id(&replica.store_host, *it))),
-            queue_id: self.encoded.queue_id,
-            queue_offset: appended.queue_offsets[first],
-            unique_key: self.encoded.unique_key.take(),
-            recall_handle: self.encoded.recall_handle.take(),
-        };
-        let end = later.first().copied().unwrap_or(appended.end);
-        Stored {
-            response,
-            position: LogPosition { epoch: appended.epoch, begin: offsets[0], end },
-            is_retry: self.is_retry,
-            added_keys: std::mem::take(&mut self.encoded.added_keys),
-        }
-    }
-
-    /// The response for the first messages of the send, of which the log has these copies, and their number.
-    fn found(&mut self, replica: &Replica, epoch: Epoch, copies: &[LogSlice]) -> Option<(Stored, usize)> {
-        let copies: Vec<_> = copies.iter().map_while(|it| Record::decode(it).ok()).collect();
-        let first = copies.first()?;
-        let real_queue = properties::get(first.properties, properties::REAL_QUEUE_ID).and_then(|it| it.parse().ok());
-        let response = Accepted {
-            offset_ids: joined(copies.iter().map(Record::offset_message_id)),
-            queue_id: real_queue.filter(|_| first.topic != self.topic).unwrap_or(first.queue_id),
-            queue_offset: first.queue_offset,
-            unique_key: self.encoded.unique_key.take(),
-            recall_handle: timers::recall_handle(first.topic, first.properties, &replica.config.broker_name),
-        };
-        let end = copies.iter().map(LogOffset::behind).max()?.get();
-        let position = LogPosition { epoch, begin: first.physical_offset, end };
-        Some((Stored { response, position, is_retry: self.is_retry, added_keys: Vec::new() }, copies.len()))
-    }
 }
 
 impl Stored {
@@ -266,7 +267,8 @@ pub(super) fn refusal(replica: &Replica, error: PutError) -> OperationError {
         PutError::NotWritable(_) => OperationError::Unavailable(format!("service not available now: {error}")),
         // Clients try another broker after this. Appends work again as soon as the disk has room.
         PutError::DiskFull(_) => {
-            let lagging = replica.disk_use.lagging_groups.load().first().map(|it| format!("; {it}: {}", it.cure()));
+            let lagging =
+                replica.disk_use.lagging_groups.load().first().map(|group| format!("; {group}: {}", group.cure()));
             let why = format!("It may be caused by disk full: {error}{}", lagging.unwrap_or_default());
             OperationError::Unavailable(format!("service not available now. {why}"))
         }

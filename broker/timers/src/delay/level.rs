@@ -42,7 +42,7 @@ pub(super) fn next(delivered: i64, bounds: Option<(i64, i64)>, queues: QueueStat
 pub(super) fn wait(now: i64, due: i64, delay: i64, stored: impl FnOnce() -> Option<i64>) -> Millis {
     let skew = CLOCK_SKEW_MS.max(delay);
     let latest = now.saturating_add(skew);
-    let is_clock_set_back = due > latest.saturating_add(delay) && stored().is_none_or(|it| it > latest);
+    let is_clock_set_back = due > latest.saturating_add(delay) && stored().is_none_or(|stored| stored > latest);
     if is_clock_set_back { 0 } else { due.saturating_sub(now).max(0) as Millis }
 }
 

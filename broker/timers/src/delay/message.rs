@@ -27,7 +27,7 @@ pub fn delay_level(properties: &Pairs<'_>, levels: &DelayLevels) -> Option<i32> 
 /// topic and queue. Records of open or rolled back transactions stay as they are.
 pub fn at_delay_level(message: Message, levels: &DelayLevels) -> Message {
     let level = delay_level(&Pairs::of(&message.properties), levels);
-    let Some(level) = level.filter(|_| sys_flag::is_indexed(message.sys_flag)) else { return message };
+    let (Some(level), true) = (level, sys_flag::is_indexed(message.sys_flag)) else { return message };
     let own = [
         (properties::DELAY, level.to_string()),
         (properties::REAL_TOPIC, message.topic.to_string()),
@@ -49,7 +49,7 @@ pub fn delivered(record: &Record<'_>) -> Result<Message, Undeliverable> {
         return Err(Undeliverable::BadTopic(topic.to_owned()));
     }
     let queue = property(properties::REAL_QUEUE_ID).unwrap_or_default();
-    let queue_id = queue.parse().ok().filter(|it| *it >= 0);
+    let queue_id = queue.parse().ok().filter(|id| *id >= 0);
     let queue_id = queue_id.ok_or_else(|| Undeliverable::BadQueue(queue.to_owned()))?;
     let mut message = Message { topic: topic.into(), queue_id, ..record.to_message() };
     let over = [properties::DELAY, properties::TIMER_DELAY_SEC, properties::TIMER_DELAY_MS, properties::TOPIC_DELETED];

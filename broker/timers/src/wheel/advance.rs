@@ -1,7 +1,7 @@
 //! Moves on the offset of the timer topic's queue from which a successor has to read, and which the log has to keep.
 
 use super::schedule::RankedOffset;
-use super::{Counts, TimerError, message, publish, rank};
+use super::{Counts, TimerError, message, publish, queue, rank};
 use crate::due::with_scheduled;
 use crate::orphans::marked_copy;
 use crate::{Master, Timers};
@@ -11,7 +11,6 @@ use config::disk_space;
 use node::clock::wall_ms;
 use proto::body::TimerProgress;
 use proto::queue_entry::QueueEntry;
-use proto::topic::TIMER_TOPIC;
 use queues::{AppendError, Appends, LogOffset, Replica, log_position};
 use std::ops::Range;
 use std::path::Path;
@@ -41,6 +40,19 @@ struct Stay {
     max_stay_ms: i64,
     /// Timers below this position have to leave now.
     leave_below: LogOffset,
+}
+
+impl Timers {
+    /// The position in the log of the first timer that waits. Everything behind it has to be kept.
+    pub fn first_timer_position(&self) -> LogOffset {
+        let replica = &self.replica;
+        let TimerProgress { first_open, read_to, .. } = replica.catalog.timers(TimerProgress::clone);
+        // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
+        let is_unknown = read_to == 0 && !self.has_rocketmqs_progress.load(Ordering::Relaxed);
+        first_open.or(is_unknown.then_some(0)).map_or(LogOffset::MAX, |offset| {
+            log_position(queue(replica).local_entries(within_queue(replica, offset), BATCH))
+        })
+    }
 }
 
 /// Moves on the offset from which a successor reads. Appends timers again that wait there for long. Returns false if
@@ -78,12 +90,12 @@ fn pass_some(
 ) -> Result<bool, TimerError> {
     let replica = &timers.replica;
     let has_all = replica.log.dispatch_behind() <= 0;
-    let entries = replica.queues.get(TIMER_TOPIC, 0).local_entries(*at, max)?;
+    let entries = queue(replica).local_entries(*at, max)?;
     if has_all && entries.is_empty() && !replica.catalog.timers(|timers| timers.waiting.is_empty()) {
         // An unclean election has lost some messages.
-        replica
-            .catalog
-            .edit(|progress| progress.change_timers(|it| (it.waiting, it.waiting_bytes) = Default::default()));
+        replica.catalog.edit(|progress| {
+            progress.change_timers(|timers| (timers.waiting, timers.waiting_bytes) = Default::default())
+        });
     }
     let (stay, mut bytes) = (Stay::now(timers), 0);
     for entry in &entries {
@@ -106,7 +118,7 @@ impl Stay {
         let replica = &timers.replica;
         let reserved = replica.live().file_reserved_time.max(1);
         let hours = if timers.has_rocketmq.load(Relaxed) { reserved.min(ROCKETMQ_STAY_H) } else { reserved };
-        let log = &timers.replica.log;
+        let log = &replica.log;
         let leave_below = match disk_space::fullest(&replica.config).0.is_nearly_full(&replica.live()) {
             true => second_file(log.start()..log.end(), log.file_size()),
             false => LogOffset::ZERO,
@@ -133,14 +145,14 @@ fn move_timer(
 ) -> Result<bool, AppendError> {
     let max_stay_ms = if LogOffset::of_entry(entry) < stay.leave_below { 0 } else { stay.max_stay_ms };
     let waiting = replica.catalog.timers(|timers| timers.waiting.values().sum());
-    let Some(stored) = replica.queues.get(TIMER_TOPIC, 0).local_time(ranked.1) else {
+    let Some(stored) = queue(replica).local_time(ranked.1) else {
         // A timer that is lost for good must not keep the log until it is due.
-        return Ok(matches!(replica.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None)));
+        return Ok(matches!(queue(replica).local_record(ranked.1, entry), Ok(None)));
     };
     if !master.schedule.lock().has_to_move(ranked, stored, wall_ms(), max_stay_ms, waiting) {
         return Ok(false);
     }
-    let has_moved = with_scheduled(replica.queues.get(TIMER_TOPIC, 0), ranked.1, entry, |timer| {
+    let has_moved = with_scheduled(queue(replica), ranked.1, entry, |timer| {
         match master.mastership.writer.append(&[marked_copy(replica, timer, message::moved(timer))?]) {
             Ok(append) => {
                 moved.add(append);
@@ -154,21 +166,9 @@ fn move_timer(
     Ok(has_moved.unwrap_or(true))
 }
 
-impl Timers {
-    /// The position in the log of the first timer that waits. Everything behind it has to be kept.
-    pub fn first_timer_position(&self) -> LogOffset {
-        let TimerProgress { first_open, read_to, .. } = self.replica.catalog.timers(TimerProgress::clone);
-        // A replica that still copies has no progress yet. A RocketMQ master names no first timer: it moves old ones.
-        let is_unknown = read_to == 0 && !self.has_rocketmqs_progress.load(Ordering::Relaxed);
-        first_open.or(is_unknown.then_some(0)).map_or(LogOffset::MAX, |it| {
-            log_position(self.replica.queues.get(TIMER_TOPIC, 0).local_entries(within_queue(&self.replica, it), BATCH))
-        })
-    }
-}
-
 /// This queue offset, or the queue's first one if that is higher. A full disk may have cost the oldest timers.
 fn within_queue(replica: &Replica, offset: i64) -> i64 {
-    offset.max(replica.queues.get(TIMER_TOPIC, 0).first())
+    offset.max(queue(replica).first())
 }
 
 /// Removes the index of timers that a RocketMQ broker has left in this store. It knows nothing of what was delivered
@@ -178,7 +178,7 @@ pub(super) async fn remove_wheel(replica: &Replica) -> Result<(), TimerError> {
         (replica.config.root(), replica.catalog.read(|progress| timer_checkpoint::of(progress.delays())));
     let removal = node::task::blocking(move || {
         let left: Vec<_> = std::fs::read_dir(&root).into_iter().flatten().flatten().map(|it| it.path()).collect();
-        let left: Vec<_> = left.iter().filter(|it| is_wheel(it)).collect();
+        let left: Vec<_> = left.iter().filter(|path| is_wheel(path)).collect();
         if left.is_empty() {
             return Ok(());
         }
@@ -208,13 +208,5 @@ mod tests {
         for (log, wanted) in [(0..99, 0), (0..100, 0), (0..101, 100), (300..1000, 400), (-1..0, 0)] {
             assert_eq!(second_file(LogOffset::new(log.start)..LogOffset::new(log.end), 100).get(), wanted, "{log:?}");
         }
-    }
-
-    #[test]
-    fn the_whole_log_is_kept_while_it_is_unknown_where_the_first_timer_is() {
-        let entry = QueueEntry { offset: 7, size: 100, tags_code: 0 };
-        assert_eq!(log_position(Ok(vec![entry])).get(), 7);
-        assert_eq!(log_position(Ok(Vec::new())), LogOffset::MAX, "none waits");
-        assert_eq!(log_position(Err(queues::StoreError::Unusable("the disk has failed".into()))).get(), 0);
     }
 }

@@ -3,14 +3,13 @@
 use super::message::recalled_key;
 use super::schedule::RankedOffset;
 use super::schedule::ended::{SentProperties, TimerId};
-use super::{Counts, ERRORS, TimerError, publish};
+use super::{Counts, ERRORS, TimerError, publish, queue};
 use crate::due::{deliver, with_scheduled};
 use crate::{Master, Timers};
 use node::clock::wall_ms;
 use proto::message::Record;
 use proto::properties;
 use proto::timer::{TimerKind, TimerRank};
-use proto::topic::TIMER_TOPIC;
 use queues::{AppendError, Appends, Replica};
 use std::sync::Arc;
 
@@ -72,12 +71,10 @@ fn append(
     (rank, offset): RankedOffset,
     batch: &mut Batch,
 ) -> Result<(), AppendError> {
-    let entries = replica.queues.get(TIMER_TOPIC, 0).local_entries(offset, 1);
+    let entries = queue(replica).local_entries(offset, 1);
     let entry = entries.map_err(|error| AppendError::NotNow(error.to_string()))?.into_iter().next();
     if let Some(entry) = entry.filter(|it| !it.is_pre_blank()) {
-        with_scheduled(replica.queues.get(TIMER_TOPIC, 0), offset, &entry, |timer| {
-            end(replica, master, rank, timer, batch)
-        })?;
+        with_scheduled(queue(replica), offset, &entry, |timer| end(replica, master, rank, timer, batch))?;
     }
     Ok(())
 }
@@ -110,7 +107,7 @@ fn end(
         properties: SentProperties(timer.properties),
         body_crc: timer.body_crc,
     });
-    match id.and_then(|it| schedule().ended.why(&it)) {
+    match id.and_then(|id| schedule().ended.why(&id)) {
         // The copy was counted.
         Some(TimerKind::Copy) => return Ok(()),
         Some(_) => {}

@@ -28,9 +28,10 @@ pub enum BadTime {
 /// When a message is due, in milliseconds since 1970. `None` if it is no timer, or has waited already.
 pub fn due(properties: &Pairs<'_>, now: i64) -> Result<Option<i64>, BadTime> {
     let chosen = TIMES.into_iter().find_map(|name| Some((name, properties.get(name)?)));
-    let Some((name, value)) = chosen.filter(|_| properties.get(properties::TIMER_OUT_MS).is_none()) else {
+    let Some((name, value)) = chosen else { return Ok(None) };
+    if properties.get(properties::TIMER_OUT_MS).is_some() {
         return Ok(None);
-    };
+    }
     let number: i64 = value.parse().map_err(|_| BadTime::NoNumber { name, value: value.to_owned() })?;
     Ok(Some(match name {
         properties::TIMER_DELAY_SEC => number.saturating_mul(1000).saturating_add(now),
@@ -69,7 +70,7 @@ fn scheduled(message: Message, due: i64) -> Message {
 
 /// The properties of a message with a delay level, which has no time of its own.
 pub fn without_time(properties: String) -> String {
-    match TIMES.iter().any(|it| properties::get(&properties, it).is_some()) {
+    match TIMES.iter().any(|name| properties::get(&properties, name).is_some()) {
         true => TIMES.iter().fold(properties, |all, name| properties::remove(&all, name).into_owned()),
         false => properties,
     }
@@ -77,7 +78,7 @@ pub fn without_time(properties: String) -> String {
 
 /// The copy that replaces a timer in the timer topic.
 pub(super) fn moved(record: &Record<'_>) -> Message {
-    let times = properties::get(record.properties, properties::TIMER_ROLL_TIMES).and_then(|it| it.parse().ok());
+    let times = properties::get(record.properties, properties::TIMER_ROLL_TIMES).and_then(|text| text.parse().ok());
     let times = times.unwrap_or(0_u32).saturating_add(1).to_string();
     let properties = properties::set(record.properties, properties::TIMER_ROLL_TIMES, &times);
     Message { properties, ..record.to_message() }
@@ -90,10 +91,10 @@ pub fn recall_handle(stored_topic: &str, properties: &str, broker_name: &str) ->
     }
     let property = |name| properties::get(properties, name);
     let handle = RecallHandle {
-        topic: property(properties::REAL_TOPIC).filter(|it| !it.starts_with(RETRY_PREFIX))?.to_owned(),
+        topic: property(properties::REAL_TOPIC).filter(|topic| !topic.starts_with(RETRY_PREFIX))?.to_owned(),
         broker_name: broker_name.to_owned(),
         due: property(properties::TIMER_OUT_MS)?.parse().ok()?,
-        unique_key: property(properties::UNIQ_KEY).filter(|it| it.len() <= MAX_KEY_BYTES)?.to_owned(),
+        unique_key: property(properties::UNIQ_KEY).filter(|key| key.len() <= MAX_KEY_BYTES)?.to_owned(),
     };
     Some(handle.encode())
 }
@@ -171,7 +172,9 @@ mod tests {
                 Ok(it) => {
                     assert!(!it.properties.contains("ROLL"), "{}", readable(&it));
                     ours(
-                        properties::get(&it.properties, "TIMER_OUT_MS").and_then(|it| it.parse().ok()).expect("a time"),
+                        properties::get(&it.properties, "TIMER_OUT_MS")
+                            .and_then(|text| text.parse().ok())
+                            .expect("a time"),
                     )
                 }
                 Err(BadTime::TooLate { due_s, .. }) if due_s > i64::MAX / 2000 => "too late".to_owned(),

@@ -148,7 +148,7 @@ impl Schedule {
         let is_recall = rank.kind() == TimerKind::Recall;
         let known = if is_recall { self.known_recalls } else { self.known };
         let is_known = (was_read && ranked <= known) || (!is_recall && self.is_delivered(ranked));
-        if is_known || self.horizon.is_some_and(|it| ranked > it) {
+        if is_known || self.horizon.is_some_and(|horizon| ranked > horizon) {
             return;
         }
         self.near.push(Reverse(ranked));
@@ -181,10 +181,10 @@ impl Schedule {
         while due.len() < max
             && let Some(Reverse(first)) = self.near.peek().copied()
             && first.0.due() <= now
-            && limit.is_none_or(|it| first <= it)
+            && limit.is_none_or(|limit| first <= limit)
         {
             self.near.pop();
-            // An earlier one was moved.
+            // A timer below `first_open` was moved.
             due.extend((first.1 >= self.progress.first_open).then_some(first));
         }
         self.under_way = due.first().copied();
@@ -222,7 +222,7 @@ impl Schedule {
 
     /// The time before which every timer is delivered, at most `now`. `None` if the queue is not read yet.
     pub(crate) fn delivered_before(&self, now: i64) -> Option<i64> {
-        (self.again.end < i64::MAX).then(|| self.first_waiting_due().map_or(now, |it| it.min(now)))
+        (self.again.end < i64::MAX).then(|| self.first_waiting_due().map_or(now, |due| due.min(now)))
     }
 
     /// No timer that still waits is due before this time. `None` if none waits.
@@ -233,7 +233,7 @@ impl Schedule {
 
     // ---- timers that end without being due
 
-    /// Recalls a timer at once. The key comes from [`super::recalled_key`].
+    /// Recalls a timer at once. The key comes from [`super::message::recalled_key`].
     pub(crate) fn recall(&mut self, key: &str, due: i64) -> Result<(), NotRecalled> {
         if due <= self.begun.0.due() {
             return Err(NotRecalled::TooLate);
@@ -257,8 +257,8 @@ impl Schedule {
         // A timer that comes when later ones are delivered already does not count as read before it is delivered.
         // Such timers may also be behind the horizon.
         let delivered = self.progress.delivered;
-        let is_late =
-            self.near.peek().is_some_and(|it| it.0 <= delivered) || self.complete_to().is_some_and(|it| it < delivered);
+        let is_late = self.near.peek().is_some_and(|first| first.0 <= delivered)
+            || self.complete_to().is_some_and(|complete_to| complete_to < delivered);
         if !is_late && self.under_way.is_none() {
             self.progress.read_to = self.next;
         }
@@ -281,7 +281,7 @@ impl Schedule {
         self.progress.first_open = first_open.max(self.progress.first_open);
         // Recalls need this also when all of these timers are passed.
         let delivered = self.progress.delivered;
-        self.progress.ahead = self.progress.ahead.filter(|it| it.0 > delivered);
+        self.progress.ahead = self.progress.ahead.filter(|ahead| ahead.0 > delivered);
     }
 
     /// Whether a scheduled timer has to be appended again: the log would soon lose its message, or a successor would

@@ -17,7 +17,7 @@ const WAIT: Millis = 1_500;
 pub(super) struct Link {
     /// `None` before the first page.
     cursor: Option<DeclarationCursor>,
-    /// With which the entries were read. After a change of the secret they are read again, and encrypted anew.
+    /// The keys with which the entries were read. After a change of the secret they are read again, and encrypted anew.
     keys: Option<Arc<Keys>>,
     /// Entries of the copy that the controllers lack, each with the lowest version that they would take.
     owed: BTreeMap<Key, u64>,
@@ -53,7 +53,7 @@ impl Link {
     fn take(&mut self, copy: &Declaration, opaque: &OpaqueEntry) -> Option<Arc<Entry>> {
         let (key, version) = (Key::parse(&opaque.key)?, opaque.version);
         let own_version = copy.entry(key.kind, &key.name).map_or(0, |own| own.version);
-        let keys = self.keys.as_ref().filter(|_| is_secret(key.kind));
+        let keys = if is_secret(key.kind) { self.keys.as_ref() } else { None };
         let opened = keys.and_then(|keys| keys.open(&opaque.key, &opaque.value));
         let is_stale = keys.is_some() && opened.as_ref().is_none_or(|opened| opened.is_stale);
         let value = serde_json::from_str(opened.as_ref().map_or(&opaque.value, |opened| &opened.text)).ok();
@@ -93,9 +93,9 @@ impl Link {
 
     fn encode(&self, entry: &Entry) -> OpaqueEntry {
         let (key, text) = (entry.key.to_string(), serde_json::to_string(&entry.value).unwrap_or_default());
-        let value = match self.keys.as_ref().filter(|_| is_secret(entry.key.kind)) {
-            Some(keys) => keys.seal(&key, &text),
-            None => text,
+        let value = match &self.keys {
+            Some(keys) if is_secret(entry.key.kind) => keys.seal(&key, &text),
+            _ => text,
         };
         OpaqueEntry { key: key.into(), version: entry.version, value: value.into() }
     }

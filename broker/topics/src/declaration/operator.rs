@@ -40,14 +40,15 @@ impl Topics {
         self: &Arc<Self>,
         decide: impl Fn(&Settings) -> Result<Declaring, E>,
     ) -> Result<Result<(), E>, ChangeError> {
+        let replica = &self.replica;
         let declarer = self.declarer.get().ok_or(catalog::CatalogError::NotMaster)?;
         // Also before there is a declaration: the set must not join it in the middle of a change.
-        let mut link = match self.replica.config.has_controllers() {
+        let mut link = match replica.config.has_controllers() {
             true => Some(declarer.link.lock().await),
             false => None,
         };
-        let Some(link) = link.as_deref_mut().filter(|_| self.replica.has_declaration()) else {
-            let decided = decide(&self.replica.catalog.settings());
+        let Some(link) = link.as_deref_mut().filter(|_| replica.has_declaration()) else {
+            let decided = decide(&replica.catalog.settings());
             return match decided {
                 Ok(Declaring::Changes(changes, _)) => self.change(changes).await.map(|_| Ok(())),
                 Ok(Declaring::TopicDeletion(..) | Declaring::TopicUndeletion { .. }) => Ok(Ok(())),
@@ -55,7 +56,7 @@ impl Topics {
                 Err(refusal) => Ok(Err(refusal)),
             };
         };
-        self.replica.check_size_of_set()?;
+        replica.check_size_of_set()?;
         self.until_tables_are_adopted(&declarer.mastership).await;
         let mut master = Master { topics: self, declarer: &declarer, link };
         master.catch_up().await?;

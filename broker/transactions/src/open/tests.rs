@@ -158,7 +158,7 @@ fn a_topic_whose_transactions_stay_open_does_not_stop_the_others() {
 }
 
 #[test]
-fn the_place_of_a_half_message_is_known_before_it_is_read() {
+fn the_position_of_a_half_message_is_known_before_it_is_read() {
     let mut open = OpenTransactions::new(7, 0);
     open.appended(7, LogOffset::new(4096));
     assert_eq!(

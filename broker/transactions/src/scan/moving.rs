@@ -22,7 +22,7 @@ enum Listing {
     Unlisted,
 }
 
-/// Moves the half message at this offset of its queue and of the log.
+/// Moves the half message at this offset of its queue and position of the log.
 pub(super) async fn move_half(
     scan: &Scan<'_>,
     half_at: (i64, LogOffset),

@@ -101,8 +101,8 @@ impl Ended {
 
     /// Forgets the timers that are due before `due`.
     pub(crate) fn forget_before(&mut self, due: i64) {
-        self.recalls.retain(|it| it.1 >= due);
-        self.copies.retain(|it| it.1 >= due);
+        self.recalls.retain(|mark| mark.1 >= due);
+        self.copies.retain(|mark| mark.1 >= due);
     }
 }
 
