@@ -125,3 +125,6 @@ impl Groups {
         self.filters_differ.notified().await;
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -137,3 +137,6 @@ impl Pops {
         self.held.waiting.count_all()
     }
 }
+
+#[cfg(test)]
+mod tests;

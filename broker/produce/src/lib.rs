@@ -72,3 +72,6 @@ impl Sends {
         async move { sends.follow_log(stop).await }.boxed()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,12 +1,14 @@
 //! A master without slaves, clients or other brokers, in one folder. The features' tests are built on it.
 
-use crate::{Commit, Mastership, Parts, Peers, ReadLimit, Replica, own_message};
+use crate::{Commit, Grown, LogOffset, Mastership, Parts, Peers, ReadLimit, Replica, own_message};
 use catalog::{Catalog, Change};
 use config::Config;
 use config::counters::Metrics;
 use futures_util::future::BoxFuture;
 use ha::Replication;
 use node::remoting::Client;
+use node::task::Task;
+use parking_lot::Mutex;
 use proto::message::{Message, Record};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,11 +20,12 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// Generous: the machine may be busy, and no test waits this long unless it fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Each method panics if it fails.
+/// A replica that is the master of a set of one. Each method panics if it fails.
 pub struct Standalone {
     pub replica: Arc<Replica>,
     /// For the features' tasks. It is cancelled when the replica is closed or dropped.
     pub stop: CancellationToken,
+    tasks: Mutex<Vec<Task<()>>>,
     _stops_tasks: DropGuard,
     store: StoreThreads,
 }
@@ -53,16 +56,21 @@ impl Standalone {
         replica.set_mastership(Some(epoch));
         replica.catalog.become_master(epoch).await.expect("the tables' owner");
         replica.catalog.make_current();
-        let standalone = Standalone { replica, _stops_tasks: stop.clone().drop_guard(), stop, store };
+        let standalone =
+            Standalone { replica, tasks: Mutex::default(), _stops_tasks: stop.clone().drop_guard(), stop, store };
         standalone.until("the queues are complete", || standalone.replica.has_caught_up()).await;
         standalone
     }
 
-    /// Saves the tables and closes the store, as a broker does when it stops.
+    /// Waits for the tasks, saves the tables and closes the store, as a broker does when it stops.
     pub async fn close(self) {
         let Replica { catalog, replication, .. } = &*self.replica;
         self.stop.cancel();
-        self.mastership().tables.publish();
+        for task in self.tasks.into_inner() {
+            task.await.expect("a task without a panic");
+        }
+        let mastership = self.replica.mastership();
+        mastership.inspect(|mastership| _ = mastership.tables.publish());
         replication.shutdown().await;
         assert!(catalog.save_offsets(async { true }).await, "the offsets are saved");
         catalog.save_delays(async { true }).await;
@@ -73,15 +81,25 @@ impl Standalone {
         self.replica.mastership().expect("a master")
     }
 
-    /// Ends the mastership, and begins another one if `is_elected`. The caller lets its features follow.
-    pub fn depose(&self, is_elected: bool) {
-        let epoch = self.mastership().epoch;
+    /// Ends the mastership. The caller lets its features follow.
+    pub fn depose(&self) {
         self.replica.set_mastership(None);
-        self.replica.set_mastership(is_elected.then_some(epoch));
     }
 
-    /// Calls `wake` with the topic and id of each queue that grows, as the broker does for its features.
-    pub fn on_growth(&self, wake: impl Fn(&crate::Grown) + Send + 'static) {
+    /// Ends the mastership if there is one, and begins the next. The caller lets its features follow.
+    pub fn reelect(&self) {
+        let epoch = self.replica.role.borrow().master_epoch;
+        self.depose();
+        self.replica.set_mastership(Some(epoch));
+    }
+
+    /// Runs tasks that end when [`Standalone::stop`] is cancelled.
+    pub fn spawn(&self, tasks: impl IntoIterator<Item = BoxFuture<'static, ()>>) {
+        self.tasks.lock().extend(tasks.into_iter().map(node::task::spawn));
+    }
+
+    /// Calls `wake` with each queue that grows, as the broker does for its features.
+    pub fn on_growth(&self, wake: impl Fn(&Grown) + Send + 'static) {
         let store = self.replica.store.clone();
         node::task::spawn(self.stop.clone().run_until_cancelled_owned(async move {
             loop {
@@ -110,7 +128,17 @@ impl Standalone {
     /// Returns when the queues have the messages.
     pub async fn append(&self, messages: &[Message]) {
         self.mastership().writer.append_confirmed(messages).await.expect("appended");
+        self.until_dispatched().await;
+    }
+
+    /// Waits until the queues have all that the log has now.
+    pub async fn until_dispatched(&self) {
         assert!(self.replica.wait_dispatched(self.replica.log.end(), TIMEOUT).await, "the queues stand still");
+    }
+
+    /// Where the log has the message at this offset of a queue.
+    pub fn position(&self, topic: &str, queue_id: i32, offset: i64) -> LogOffset {
+        self.replica.queues.get(topic, queue_id).local_position_from(offset).expect("a message")
     }
 
     /// All messages of a queue, as far as they are dispatched.
@@ -127,6 +155,13 @@ impl Standalone {
 
     pub fn bodies(&self, topic: &str, queue_id: i32) -> Vec<String> {
         self.messages(topic, queue_id).iter().map(|message| String::from_utf8_lossy(&message.body).into()).collect()
+    }
+
+    /// Like [`Standalone::bodies`], once the queue has at least `count` messages.
+    pub async fn until_bodies(&self, topic: &str, queue_id: i32, count: i64) -> Vec<String> {
+        let queue = self.replica.queues.get(topic, queue_id);
+        self.until(&format!("{topic} has {count} messages"), || queue.end() >= count).await;
+        self.bodies(topic, queue_id)
     }
 
     /// Waits until `holds` returns true.
@@ -177,7 +212,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let broker = Standalone::open(folder.path(), |_| {}).await;
         let earlier = broker.mastership();
-        broker.depose(true);
+        broker.reelect();
         let late = earlier.writer.append(&[broker.message("T", &[], "late")]);
         assert!(matches!(late, Err(AppendError::NotNow(_))) && earlier.writer.is_superseded());
         broker.append(&[broker.message("T", &[], "new")]).await;

@@ -32,3 +32,6 @@ impl Retries {
         Arc::new(Retries { replica, topics, moving_dead_letters: Default::default() })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -105,3 +105,6 @@ impl Timers {
         self.has_rocketmqs_progress.store(true, Ordering::Relaxed);
     }
 }
+
+#[cfg(test)]
+mod tests;

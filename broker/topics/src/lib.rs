@@ -84,3 +84,6 @@ impl Topics {
         self.topic_changes.subscribe()
     }
 }
+
+#[cfg(test)]
+mod tests;

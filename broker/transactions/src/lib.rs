@@ -117,3 +117,6 @@ impl Transactions {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

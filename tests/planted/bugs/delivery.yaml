@@ -75,7 +75,7 @@
 
 - name: SecondSendCountsAsRepeat
   what: an object that is sent again on purpose is stored once, and each send gets SEND_OK
-  test: remoting::tests::repeats::one_object_that_is_sent_a_hundred_times_is_stored_as_often
+  test: tests::one_object_that_is_sent_a_hundred_times_is_stored_as_often
   edits:
     - file: broker/produce/src/deduplication/answered.rs
       sound: '!has_answer || is_overdue'

@@ -58,7 +58,7 @@
 
 - name: DelayLevelStaysBeyondItsQueue
   what: a delay level beyond its queue's end skips the next messages
-  test: remoting::tests::redelivery::no_delayed_message_is_skipped_because_more_was_delivered_than_the_queue_has
+  test: tests::no_delayed_message_is_skipped_because_more_was_delivered_than_the_queue_has
   edits:
     - file: broker/src/lib.rs
       sound: from > to

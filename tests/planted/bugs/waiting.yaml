@@ -10,7 +10,7 @@
 
 - name: LateCommitIsDropped
   what: the commit of a transaction that was given up delivers nothing
-  test: remoting::tests::transactions::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
+  test: tests::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
   edits:
     - file: broker/transactions/src/open.rs
       sound: half.original.into_iter().collect()
@@ -18,7 +18,7 @@
 
 - name: ForgottenCommitSucceeds
   what: a new master answers success to a commit of what was given up
-  test: remoting::tests::transactions::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
+  test: tests::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
   edits:
     - file: broker/transactions/src/end.rs
       sound: 'transactions::may_be_given_up(broker, request.position)'
@@ -342,7 +342,7 @@
 
 - name: LostTimerKeepsTheLog
   what: a timer that the disk has lost keeps the whole log until it is due
-  test: remoting::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
+  test: tests::a_timer_that_the_disk_has_lost_does_not_keep_the_log
   edits:
     - file: broker/timers/src/wheel/advance.rs
       sound: 'matches!(broker.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None))'
@@ -374,7 +374,7 @@
 
 - name: TimersWithOneKeyCountAsOne
   what: of two moved timers with one unique key only the first is delivered
-  test: remoting::tests::timers::copies_of_timers_that_differ_only_in_their_bodies_all_come
+  test: tests::copies_of_timers_that_differ_only_in_their_bodies_all_come
   edits:
     - file: broker/timers/src/wheel/delivery.rs
       sound: 'timer.body_crc'
@@ -487,7 +487,7 @@
 
 - name: UnansweredCheckCounts
   what: a transaction is given up although no producer has answered
-  test: remoting::tests::transactions::no_transaction_is_given_up_while_its_producer_is_silent
+  test: tests::no_transaction_is_given_up_while_its_producer_is_silent
   edits:
     - file: broker/transactions/src/scan.rs
       sound: 'open.asked(due.half_offset, policy, wall_ms())'

@@ -681,55 +681,6 @@ async fn the_waiting_pop_of_a_deleted_group_gets_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn messages_that_exceed_the_budget_for_copies_come_again_later() {
-    let broker = Fixture::start_with(|it| it.mapped_file_size_commit_log = 64 << 20).await;
-    for _ in 0..3 {
-        assert_eq!(broker.send("T", 0, &"x".repeat(3 << 20)).await.code, response::SUCCESS);
-    }
-    let mut hidden = Vec::new();
-    while hidden.len() < 3 {
-        hidden.extend(pop(&broker, &request(LONG, DEADLINE)).await);
-    }
-    futures_util::future::join_all(hidden.iter().map(|it| change(&broker, it, 1))).await;
-    for _ in 0..3 {
-        let again = pop(&broker, &PopMessageRequest { max_msg_nums: 1, ..request(LONG, DEADLINE) }).await;
-        assert_eq!(again.iter().map(|it| it.attempts).collect::<Vec<_>>(), [1]);
-    }
-    broker.stop().await;
-}
-
-/// Pops 16 messages of 8 kB, lets their time end together, and returns the store times of their copies.
-async fn store_times_of_retries(broker: &Fixture) -> Vec<i64> {
-    for number in 0..16 {
-        assert_eq!(broker.send("T", 0, &format!("{number:8000}")).await.code, response::SUCCESS);
-    }
-    broker.until(|it| it.contains("\"dispatchBehind\":0")).await;
-    assert_eq!(pop(broker, &request(100, DEADLINE)).await.len(), 16);
-    let mut times = Vec::new();
-    while times.len() < 16 {
-        let answer = broker.ask(request::POP_MESSAGE, &request(LONG, DEADLINE)).await;
-        assert_eq!(answer.code, response::SUCCESS, "after {} copies", times.len());
-        times.extend(records(&answer.body).map(|it| it.expect("a whole record").store_timestamp));
-    }
-    times
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_that_are_due_together_share_one_append() {
-    let broker = Fixture::start().await;
-    let times = store_times_of_retries(&broker).await;
-    assert_eq!(times, [times[0]; 16]);
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_that_fit_no_file_together_all_come() {
-    let broker = Fixture::start_with(|it| it.mapped_file_size_commit_log = 64 << 10).await;
-    assert_eq!(store_times_of_retries(&broker).await.len(), 16);
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it() {
     let broker = Fixture::start().await;
     assert_eq!(broker.send("T", 0, "creates the topic").await.code, response::SUCCESS);

@@ -98,33 +98,6 @@ async fn a_level_above_the_last_is_the_last_and_a_batch_cannot_wait() {
     broker.stop().await;
 }
 
-/// Each redelivery is an attempt of the same message, until there were too many.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_that_is_sent_back_comes_again_and_then_is_a_dead_letter() {
-    let broker = start().await;
-    let group = SubscriptionGroupConfig { group_name: "CG".into(), retry_max_times: 2, ..Default::default() };
-    let create = Frame::request(request::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP);
-    assert_eq!(broker.call(create.with_body(proto::json::to_vec(&group))).await.code, response::SUCCESS);
-    let sent: SendMessageResponse = broker.send("T", 0, "hard").await.header().expect("a send answer");
-    let (_, mut offset) = parse_offset_message_id(&sent.msg_id).expect("an id of ours");
-    for attempt in 1..=2 {
-        let answer = broker.ask(request::CONSUMER_SEND_MSG_BACK, &send_back("CG", offset, 0)).await;
-        assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
-        let (body, times, properties, _, at) = first(&pull_from(&broker, "%RETRY%CG", 0, attempt - 1).await);
-        assert_eq!((body.as_str(), i64::from(times)), ("hard", attempt));
-        assert_eq!(property(&properties, "RETRY_TOPIC").as_deref(), Some("T"));
-        assert_eq!(property(&properties, "ORIGIN_MESSAGE_ID").as_deref(), Some(sent.msg_id.as_str()));
-        assert_eq!(property(&properties, "TAGS").as_deref(), Some("TagA"));
-        assert_eq!(property(&properties, "DELAY"), None);
-        offset = at;
-    }
-    assert_eq!(broker.ask(request::CONSUMER_SEND_MSG_BACK, &send_back("CG", offset, 0)).await.code, response::SUCCESS);
-    let (body, times, properties, _, _) = first(&pull_from(&broker, "%DLQ%CG", 0, 0).await);
-    assert_eq!((body.as_str(), times), ("hard", 3));
-    assert_eq!(property(&properties, "RETRY_TOPIC").as_deref(), Some("T"));
-    broker.stop().await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_kind_of_bad_send_back_gets_its_code() {
     let broker = start().await;
@@ -150,34 +123,6 @@ async fn each_kind_of_bad_send_back_gets_its_code() {
     }
     assert_eq!(broker.call(Frame::request(request::CONSUMER_SEND_MSG_BACK)).await.code, response::SYSTEM_ERROR);
     assert_eq!(first(&pull_from(&broker, "%DLQ%CG", 0, 0).await).0, "there");
-    broker.stop().await;
-}
-
-/// The queues of these messages are above those of the remaining levels.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn messages_of_a_level_that_is_configured_no_more_are_delivered() {
-    let broker = start().await;
-    assert_eq!(broker.call(delayed("T", "of the second level", 2)).await.code, response::SUCCESS);
-    let broker = Fixture::start_on(broker.stop().await, |it| it.message_delay_level = "1s".into()).await;
-    assert_eq!(first(&pull_from(&broker, "T", 1, 0).await).0, "of the second level");
-    broker.stop().await;
-}
-
-/// This replica has the table of delivered levels. It has lost the log and its queues, or never got them.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_delayed_message_is_skipped_because_more_was_delivered_than_the_queue_has() {
-    let root = tempfile::tempdir().expect("temp dir");
-    let delivered = DelayOffsetTable { offset_table: [(1, 5000)].into(), ..Default::default() };
-    std::fs::create_dir_all(root.path().join("config")).expect("a folder");
-    std::fs::write(root.path().join("config/delayOffset.json"), proto::json::to_vec(&delivered)).expect("written");
-    let broker = start_on(root).await;
-    let bodies = ["first", "second", "third"];
-    for body in bodies {
-        assert_eq!(broker.call(delayed("T", body, 1)).await.code, response::SUCCESS);
-    }
-    for (offset, body) in bodies.into_iter().enumerate() {
-        assert_eq!(first(&pull_from(&broker, "T", 1, offset as i64).await).0, body);
-    }
     broker.stop().await;
 }
 

@@ -43,37 +43,6 @@ async fn a_repeat_gets_the_first_answer_in_any_queue_and_after_a_restart() {
 }
 
 #[tokio::test]
-async fn an_equal_id_alone_makes_no_repeat() {
-    let broker = Fixture::start_with(deduplicating).await;
-    let with_keys = format!("{KEY}KEYS\u{1}x");
-    // The first two bodies have the same checksum.
-    let sends = [("plumless", KEY), ("buckeroo", KEY), ("plumless", &with_keys), ("no id", ""), ("no id", "")];
-    for ((body, properties), offset) in sends.into_iter().zip(0..) {
-        assert_eq!(stored(&broker, send("T", 0, body, properties)).await.queue_offset, offset);
-    }
-    stored(&broker, send("U", 0, "plumless", KEY)).await;
-    assert_eq!(consumed(&broker, "U", 0, 1).await, ["plumless"]);
-    broker.stop().await;
-}
-
-#[tokio::test]
-async fn the_rest_of_a_batch_follows_its_beginning() {
-    let batch = |queue_id, bodies: &[&'static str]| {
-        let message = |it: &&'static str| batch::BatchMessage { flag: 0, body: (*it).into(), properties: KEY.into() };
-        let body = batch::encode(&Vec::from_iter(bodies.iter().map(message))).expect("a batch");
-        let header = SendMessageRequest { batch: Some(true), ..send_header("T", queue_id, "") };
-        Frame::request(request::SEND_BATCH_MESSAGE).with_header(&header).with_body(body)
-    };
-    let broker = Fixture::start_with(deduplicating).await;
-    stored(&broker, batch(1, &["a", "b"])).await;
-    let whole = stored(&broker, batch(2, &["a", "b", "c"])).await;
-    assert_eq!((whole.queue_id, whole.queue_offset, whole.msg_id.split(',').count()), (1, 0, 3));
-    assert_eq!(stored(&broker, batch(3, &["a", "b", "c"])).await, whole);
-    assert_eq!(consumed(&broker, "T", 1, 3).await, ["a", "b", "c"]);
-    broker.stop().await;
-}
-
-#[tokio::test]
 async fn a_message_that_was_rolled_back_can_begin_another_transaction() {
     let broker = Fixture::start_with(deduplicating).await;
     let first = prepare(&broker, "a", "").await;
@@ -113,29 +82,6 @@ async fn a_timer_that_was_recalled_can_be_set_again() {
     let recall = RecallMessageRequest { producer_group: None, topic: "T".into(), recall_handle };
     assert_eq!(broker.ask(request::RECALL_MESSAGE, &recall).await.code, response::SUCCESS);
     assert_ne!(stored(&broker, timer()).await.msg_id, first.msg_id);
-    broker.stop().await;
-}
-
-#[tokio::test]
-async fn one_object_that_is_sent_a_hundred_times_is_stored_as_often() {
-    let broker = Fixture::start_with(deduplicating).await;
-    let object = || send("T", 0, "a", KEY);
-    for offset in 0..100 {
-        assert_eq!(accepted(broker.call(object()).await).queue_offset, offset);
-    }
-    assert_eq!(stored(&broker, object()).await.queue_offset, 100, "the log has two copies");
-    let waiting = in_one_write(&broker, vec![send("T", 1, "b", KEY); 50]).await;
-    assert_eq!(Vec::from_iter(waiting.into_iter().map(|it| accepted(it).queue_offset)), Vec::from_iter(0..50));
-    broker.stop().await;
-}
-
-#[tokio::test]
-async fn a_connection_whose_repeat_was_answered_sends_new_messages() {
-    let broker = Fixture::start_with(deduplicating).await;
-    stored(&broker, send("T", 0, "a", KEY)).await;
-    for offset in [0, 1, 2] {
-        assert_eq!(accepted(broker.call(send("T", 0, "a", KEY)).await).queue_offset, offset);
-    }
     broker.stop().await;
 }
 

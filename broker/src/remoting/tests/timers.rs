@@ -1,15 +1,11 @@
 //! Messages whose producers have chosen the time of their delivery.
 
 use super::*;
-use crate::tests::message;
 use futures_util::future::join_all;
 use node::clock::wall_ms;
-use proto::message::Message;
+use proto::BrokerId;
 use proto::timer::{RecallHandle, TimerCheckpoint, TimerKind, TimerRank};
 use proto::topic::TIMER_TOPIC;
-use proto::{BrokerId, properties};
-use std::collections::BTreeSet;
-use std::os::unix::fs::FileExt;
 
 /// Longer than any test.
 const NEVER_MS: i64 = 1_000_000;
@@ -206,26 +202,6 @@ async fn a_recall_for_which_there_is_no_room_is_refused() {
     broker.stop().await;
 }
 
-/// There are more of them than the schedule keeps in memory.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_broker_delivers_what_waits_and_repeats_nothing() {
-    let broker = start().await;
-    let soon: BTreeSet<String> = (0..30).map(|it| format!("soon {it}")).collect();
-    let late: BTreeSet<String> = (0..30).map(|it| format!("late {it}")).collect();
-    for (soon, late) in soon.iter().zip(&late) {
-        send_after(&broker, late, 3000).await;
-        send_after(&broker, soon, 50).await;
-    }
-    assert_eq!(bodies_of(&broker, 30).await.into_iter().collect::<BTreeSet<_>>(), soon);
-    wait_progress(&broker, |it| it.waiting.get("T") == Some(&30)).await;
-    let broker = start_on(broker.stop().await).await;
-    let all = bodies_of(&broker, 60).await;
-    assert_eq!(all[30..].iter().cloned().collect::<BTreeSet<_>>(), late);
-    wait_progress(&broker, |it| it.first_open == Some(it.read_to) && it.waiting.is_empty()).await;
-    assert_eq!(bodies_of(&broker, 60).await.len(), 60);
-    broker.stop().await;
-}
-
 /// The next process then need not read what was delivered since.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_that_waits_for_long_is_moved_and_comes_once() {
@@ -255,42 +231,6 @@ async fn a_timer_of_a_deleted_topic_does_not_come_although_it_was_moved_behind_t
     wait_progress(&broker, |it| it.first_open != Some(0) && it.read_to > 12).await;
     send_after(&broker, "new", 3_000).await;
     assert_eq!(bodies_of(&broker, 1).await, ["new"]);
-    broker.stop().await;
-}
-
-/// A Java producer that fills one `Message` object anew keeps its unique key.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_of_timers_that_differ_only_in_their_bodies_all_come() {
-    let broker = start().await;
-    assert_eq!(broker.send("T", 1, "creates the topic").await.code, response::SUCCESS);
-    let (root, due) = (broker.stop().await, wall_ms().to_string());
-    let properties = properties::build([
-        (properties::UNIQ_KEY, "k"),
-        (properties::REAL_TOPIC, "T"),
-        (properties::REAL_QUEUE_ID, "0"),
-        (properties::TIMER_OUT_MS, &due),
-        (properties::TIMER_ROLL_TIMES, "1"),
-    ]);
-    let copy = |body: &'static str| Message { body: body.into(), ..message(TIMER_TOPIC, &properties) };
-    append_offline(root.path(), &[copy("a"), copy("b")]);
-    let broker = start_on(root).await;
-    assert_eq!(bodies_of(&broker, 2).await, ["a", "b"]);
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_timer_that_the_disk_has_lost_does_not_keep_the_log() {
-    let broker = start().await;
-    send_after(&broker, "never", NEVER_MS).await;
-    wait_progress(&broker, |it| it.read_to == 1).await;
-    let path = broker.root.path().join("commitlog/00000000000000000000");
-    let body = std::fs::read(&path).expect("the log").windows(5).position(|it| it == b"never").expect("the timer");
-    let log = std::fs::OpenOptions::new().write(true).open(path).expect("the log");
-    log.write_all_at(b"lost!", body as u64).expect("written");
-    for at in 0..12 {
-        send_after(&broker, &format!("quick {at}"), 1).await;
-    }
-    wait_progress(&broker, |it| it.first_open == Some(13)).await;
     broker.stop().await;
 }
 

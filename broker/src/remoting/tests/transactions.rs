@@ -1,12 +1,10 @@
 //! Transactional messages: what their producers and consumers see, and what an operator can do.
 
 use super::*;
-use crate::tests::message;
 use node::clock::wall_ms;
 use proto::body::{HeartbeatData, ProducerData};
-use proto::message::Message;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
-use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC, TRANSACTION_GROUP};
+use proto::topic::{TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GROUP};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -241,37 +239,6 @@ async fn listed(broker: &Fixture, offset: i64) -> ResumeCheckHalfMessageRequest 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_that_was_given_up_is_delivered_by_its_first_commit() {
-    let broker = start().await;
-    let late = prepare(&broker, "late", "").await;
-    let resume = given_up(&broker).await;
-    wait_progress(&broker, |it| it == 1).await;
-    let broker = start_on(broker.stop().await).await;
-    for _ in 0..2 {
-        assert_eq!(end(&broker, &late, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    }
-    assert_eq!(broker.call(send("T", 1, "plain", "")).await.code, response::SUCCESS);
-    assert_eq!(consumed(&broker, "T", 1, 1).await[0], "late");
-    assert_eq!(consumed(&broker, "T", 1, 2).await, ["late", "plain"]);
-    let refused = broker.ask(request::RESUME_CHECK_HALF_MESSAGE, &resume).await.remark.unwrap_or_default();
-    assert!(refused.contains("was committed"), "{refused}");
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure() {
-    let broker = start().await;
-    let late = prepare(&broker, "late", "").await;
-    let root = broker.stop().await;
-    let op = Message { body: "0,".into(), ..message(TRANS_OP_HALF_TOPIC, "TAGS\u{1}d\u{2}") };
-    append_offline(root.path(), &[message(TRANS_CHECK_MAX_TIME_TOPIC, "REAL_TOPIC\u{1}T\u{2}"), op]);
-    let broker = start_on(root).await;
-    let refused = end(&broker, &late, TRANSACTION_COMMIT).await.remark.unwrap_or_default();
-    assert!(refused.contains("resumeCheckHalfMessage"), "{refused}");
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed() {
     let broker = Fixture::start_with(|it| {
         (it.transaction_time_out, it.transaction_check_interval, it.transaction_check_max) = (1, 100, 1);
@@ -294,22 +261,6 @@ async fn a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed() 
     assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SUCCESS);
     assert_eq!(broker.call(send("T", 1, "plain", "")).await.code, response::SUCCESS);
     assert_eq!(consumed(&broker, "T", 1, 2).await, ["x", "plain"]);
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_broker_asks_about_what_is_still_open() {
-    let broker = start().await;
-    let (done, open) = (prepare(&broker, "done", "").await, prepare(&broker, "open", "").await);
-    assert_eq!(end(&broker, &done, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    let broker = start_on(broker.stop().await).await;
-    assert_eq!(end(&broker, &done, TRANSACTION_COMMIT).await.code, response::SUCCESS, "nothing comes of it");
-    let (_client, mut checks) = producer(&broker).await;
-    let (body, _, answer) = next_check(&mut checks).await;
-    assert_eq!((body.as_str(), answer.commit_log_offset), ("open", open.commit_log_offset));
-    assert_eq!(end(&broker, &answer, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    assert_eq!(consumed(&broker, "T", 1, 2).await, ["done", "open"]);
-    wait_progress(&broker, |it| it == 2).await;
     broker.stop().await;
 }
 
@@ -349,45 +300,6 @@ async fn the_commit_of_a_prepared_message_that_a_start_finds_changed_fails() {
     assert_ne!(end(&broker, &half, TRANSACTION_COMMIT).await.code, response::SUCCESS);
     assert_eq!(broker.call(send("T", 1, "later", "")).await.code, response::SUCCESS);
     assert_eq!(consumed(&broker, "T", 1, 2).await, ["plain", "later"]);
-    broker.stop().await;
-}
-
-/// Each file of a queue has three entries here. One transaction stays open, so the new process reads all the others
-/// again.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_broker_commits_no_message_again_that_a_later_file_has_ended() {
-    let start = |root| Fixture::start_on(root, |it| it.mapped_file_size_consume_queue = 60);
-    let broker = start(tempfile::tempdir().expect("temp dir")).await;
-    let mut last = prepare(&broker, "open", "").await;
-    let wanted: Vec<_> = (0..10).map(|it| it.to_string()).chain(["plain".to_owned()]).collect();
-    for body in &wanted[..10] {
-        last = prepare(&broker, body, "").await;
-        assert_eq!(end(&broker, &last, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    }
-    let broker = start(broker.stop().await).await;
-    assert_eq!(end(&broker, &last, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    assert_eq!(broker.call(send("T", 1, "plain", "")).await.code, response::SUCCESS);
-    assert_eq!(consumed(&broker, "T", 1, 11).await, wanted);
-    broker.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_that_was_moved_ends_where_it_was_prepared() {
-    let broker = start().await;
-    let old = prepare(&broker, "old", "CHECK_IMMUNITY_TIME_IN_SECONDS\u{1}1000\u{2}").await;
-    for _ in 0..6 {
-        let quick = prepare(&broker, "quick", "").await;
-        assert_eq!(end(&broker, &quick, TRANSACTION_ROLLBACK).await.code, response::SUCCESS);
-    }
-    // It was at 0. The copy is behind at least four others.
-    wait_progress(&broker, |it| it >= 5).await;
-    let broker = start_on(broker.stop().await).await;
-    for _ in 0..2 {
-        assert_eq!(end(&broker, &old, TRANSACTION_COMMIT).await.code, response::SUCCESS);
-    }
-    wait_progress(&broker, |it| it >= 8).await;
-    assert_eq!(broker.call(send("T", 1, "plain", "")).await.code, response::SUCCESS);
-    assert_eq!(consumed(&broker, "T", 1, 2).await, ["old", "plain"]);
     broker.stop().await;
 }
 
@@ -527,27 +439,6 @@ async fn acknowledge_packet(slave: &mut TcpStream) {
             return slave.write_i64(offset + i64::from(size)).await.expect("acknowledged");
         }
     }
-}
-
-/// In tests a producer has room for two unanswered checks.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_transaction_is_given_up_while_its_producer_is_silent() {
-    let broker = start().await;
-    let (_client, mut checks) = producer(&broker).await;
-    for body in ["a", "b", "c"] {
-        prepare(&broker, body, "").await;
-    }
-    let mut asked = BTreeMap::<String, u64>::new();
-    // More often than `transactionCheckMax`.
-    let all_asked = async {
-        while asked.len() < 3 || asked.values().any(|times| *times < 4) {
-            *asked.entry(next_check(&mut checks).await.0).or_default() += 1;
-        }
-    };
-    tokio::time::timeout(DEADLINE, all_asked).await.expect("each gets its turn");
-    let list = Frame::request(request::GET_TOPIC_CONFIG).with_ext("topic", TRANS_CHECK_MAX_TIME_TOPIC);
-    assert_eq!(broker.call(list).await.code, response::TOPIC_NOT_EXIST);
-    broker.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
