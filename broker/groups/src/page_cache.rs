@@ -25,8 +25,9 @@ fn total() -> u64 {
 
 /// The offset of a queue's first message. `None` if that has expired, or is likely not in memory.
 pub(crate) fn warm_beginning(log: &Log, queue: Queue<'_>) -> Option<i64> {
-    let Some((min, max)) = queue.local_bounds() else { return Some(0) };
-    if min > queue.origin() {
+    let Some((min, max)) = queue.local_bounds() else { return queue.bounds().is_none().then_some(0) };
+    // An undeletion may bring the first messages back only in packs.
+    if min > queue.origin().min(queue.first()) {
         return None;
     }
     if min == max {

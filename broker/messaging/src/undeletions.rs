@@ -15,6 +15,7 @@ use config::error::ChangeError;
 use groups::GroupQueue;
 use node::clock::wall_ms;
 use proto::Offset;
+use proto::topic::RETRY_PREFIX;
 use std::convert::Infallible;
 use std::sync::Arc;
 use timers::first_parked_position;
@@ -53,12 +54,14 @@ pub async fn undelete_topic(broker: &Arc<Broker>, topic: &str, earlier: bool) ->
 pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionError> {
     let unfinished = || {
         let settings = broker.catalog.settings();
-        let mut marks = settings.topics.deleted().undeleted.iter();
+        let marks = settings.topics.deleted().undeleted.iter();
         let is_own = |topic: &str, is_pending: bool| {
             (is_pending && broker.replica.is_master()) || broker.replica.lacks_undeleted(&settings, topic)
         };
         marks
-            .find(|(topic, mark)| is_own(topic, mark.pending.is_some()))
+            .filter(|(topic, mark)| is_own(topic, mark.pending.is_some()))
+            // Retries come last, because they are kept only for the groups that have offsets in their topic.
+            .min_by_key(|(topic, _)| topic.starts_with(RETRY_PREFIX))
             .map(|(topic, mark)| (topic.clone(), mark.clone()))
     };
     // The store undeletes one topic at a time.
@@ -96,7 +99,16 @@ async fn restore_offsets(broker: &Broker, deleted: &DeletedTopic) -> Result<(), 
     let mastership = broker.replica.own_mastership().ok_or(NotReplicated::Deposed)?;
     let topic = deleted.config.topic_name.as_str();
     crate::packs::listing::show(&mastership, topic, deleted.from)?;
-    for (group, offsets) in &deleted.offsets {
+    // A group without offsets here may have read the deleted topic in another set.
+    let settings = broker.catalog.settings().clone();
+    let mut all = deleted.offsets.clone();
+    for group in broker.catalog.groups_of(topic) {
+        if let Some(since) = groups::owed_since(&broker.replica, &settings, &group, topic) {
+            let first_owed = |id: &i32| (*id, broker.queues.get(topic, *id).offset_not_after(since));
+            all.entry(group).or_insert_with(|| deleted.ends.keys().map(first_owed).collect());
+        }
+    }
+    for (group, offsets) in &all {
         let present = broker.catalog.offsets_of(group, topic);
         // In a queue without an offset it had read nothing.
         let unbegun = deleted.ends.keys().filter(|it| !offsets.contains_key(it) && present.contains_key(it));

@@ -25,8 +25,8 @@ impl Topics {
         if let Some(mastership) = self.replica.own_mastership() {
             self.until_tables_are_adopted(&mastership).await;
         }
-        let (readers, changes) =
-            (holds::returning_readers(&self.replica, &changes), holds::with_holds(&self.replica, changes));
+        let changes = holds::with_holds(&self.replica, changes).await;
+        let readers = holds::returning_readers(&self.replica, &changes);
         let deleted_by = tokio::time::Instant::now() + DELETION;
         let applied = loop {
             let known = versions.borrow_and_update().settings;
@@ -93,8 +93,8 @@ impl Topics {
     /// configuration or the declaration, which must also hold while other replicas are down. A slave changes nothing.
     pub async fn change_locally(&self, changes: Vec<Change>) -> Result<(), CatalogError> {
         let Some(mastership) = self.replica.own_mastership().filter(|_| !changes.is_empty()) else { return Ok(()) };
-        let (readers, changes) =
-            (holds::returning_readers(&self.replica, &changes), holds::with_holds(&self.replica, changes));
+        let changes = holds::with_holds(&self.replica, changes).await;
+        let readers = holds::returning_readers(&self.replica, &changes);
         let applied = self.replica.catalog.change(changes.clone()).await?;
         holds::resume(self, readers);
         mastership.tables.publish();

@@ -14,8 +14,8 @@ use node::clock::wall_ms;
 use proto::body::TopicConfig;
 use proto::light_queue;
 use proto::topic::{group_of, retry_topic};
-use queues::Replica;
-use std::collections::BTreeSet;
+use queues::{Queue, Replica};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Until when a command that is given now can be undone: wall clock in ms.
 pub(crate) fn undoable_until(replica: &Replica) -> i64 {
@@ -26,6 +26,7 @@ pub(crate) fn undoable_until(replica: &Replica) -> i64 {
 impl Topics {
     /// Call this before a group is moved on in these topics, or loses its offsets there.
     pub async fn hold_unread(&self, group: &str, topics: BTreeSet<String>) -> Result<(), ChangeError> {
+        self.replica.until_queues_are_complete().await;
         let freed = unread_of_group(&self.replica, &self.replica.catalog.settings(), group, topics);
         // This waits for no slave, because consumers are also moved while the set is too small for changes.
         Ok(self.change_locally(Vec::from_iter(hold(&self.replica, freed))).await?)
@@ -33,10 +34,16 @@ impl Topics {
 }
 
 /// Adds the hold for all that these changes free.
-pub(super) fn with_holds(replica: &Replica, mut changes: Vec<Change>) -> Vec<Change> {
+pub(super) async fn with_holds(replica: &Replica, mut changes: Vec<Change>) -> Vec<Change> {
+    let may_free = |change: &Change| {
+        matches!(change, Change::PutTopic(_) | Change::SetAttributes(..) | Change::PutGroup(_) | Change::RemoveGroup(_))
+    };
+    if changes.iter().any(may_free) {
+        // A producer may have its response before the queue has the message.
+        replica.until_queues_are_complete().await;
+    }
     let settings = replica.catalog.settings();
-    let of_topic =
-        |topic: &String, wanted| vec![(topic.clone(), freed_by_attributes(replica, &settings, topic, wanted))];
+    let of_topic = |topic: &String, wanted| freed_by_attributes(replica, &settings, topic, wanted);
     let freed = changes.iter().flat_map(|change| match change {
         Change::PutTopic(wanted) => of_topic(&wanted.topic_name, &wanted.attributes),
         Change::SetAttributes(topic, wanted) => of_topic(topic, wanted),
@@ -95,31 +102,49 @@ fn hold(replica: &Replica, freed: Vec<(String, FirstOffsets)>) -> Option<Change>
     (!holds.is_empty() && replica.live().file_reserved_time > 0).then_some(Change::Hold(holds))
 }
 
-fn freed_by_attributes(replica: &Replica, settings: &Settings, topic: &str, wanted: &Attributes) -> FirstOffsets {
-    let mut freed = FirstOffsets::new();
-    let Some(present) = settings.topics.config(topic).filter(|it| it.attributes != *wanted) else { return freed };
+fn freed_by_attributes(
+    replica: &Replica,
+    settings: &Settings,
+    topic: &str,
+    wanted: &Attributes,
+) -> Vec<(String, FirstOffsets)> {
+    let mut freed = BTreeMap::<String, FirstOffsets>::new();
+    let Some(present) = settings.topics.config(topic).filter(|it| it.attributes != *wanted) else { return Vec::new() };
     let wanted = TopicConfig { attributes: wanted.clone(), ..TopicConfig::default() };
+    let mut free = |(topic, offsets): (String, FirstOffsets)| lower(freed.entry(topic).or_default(), &offsets);
     if attributes::reserved_ms(&wanted) < attributes::reserved_ms(present) {
-        freed = reserved(replica, present);
+        free((topic.to_owned(), reserved(replica, present)));
     }
     if attributes::expires_unread(&wanted) && !attributes::expires_unread(present) {
         let readers = readers_of(replica, settings, topic);
         // So it is with dead letters that no group reads.
         if readers.is_empty() && group_of(topic).is_some() {
-            freed = unread(replica, "", topic);
+            free((topic.to_owned(), unread(replica, "", topic)));
         }
         for group in readers {
-            lower(&mut freed, &unread(replica, &group, topic));
+            unread_of_group(replica, settings, &group, [topic.to_owned()].into()).into_iter().for_each(&mut free);
         }
     }
-    freed
+    freed.into_iter().collect()
 }
 
 /// From where on a topic's `reserve.time` keeps messages that the log alone would not.
 pub(super) fn reserved(replica: &Replica, topic: &TopicConfig) -> FirstOffsets {
-    let (name, is_long) = (&topic.topic_name, attributes::reserved_ms(topic) > Some(replica.log.reserved_ms()));
-    let ids = if is_long { replica.queues.ids(name) } else { Vec::new() };
-    ids.into_iter().map(|id| (id, replica.queues.get(name, id).first_shown())).collect()
+    match attributes::reserved_ms(topic) > Some(replica.log.reserved_ms()) {
+        true => first_offsets(replica, &topic.topic_name, |queue| queue.first_shown()),
+        false => FirstOffsets::new(),
+    }
+}
+
+/// `first` of each queue with messages. Any queue may have some while this replica has yet to undo a deletion.
+pub(super) fn first_offsets(replica: &Replica, topic: &str, first: impl Fn(Queue<'_>) -> i64) -> FirstOffsets {
+    let settings = replica.catalog.settings();
+    let mut offsets: FirstOffsets =
+        replica.queues.ids(topic).into_iter().map(|id| (id, first(replica.queues.get(topic, id)))).collect();
+    if let Some(config) = settings.topics.config(topic).filter(|_| replica.lacks_undeleted(&settings, topic)) {
+        offsets.extend((0..config.read_queue_nums).map(|id| (id, 0)));
+    }
+    offsets
 }
 
 /// With the retries of these topics. Light queues get no holds, because a group may have a million.
@@ -149,6 +174,6 @@ fn declared_topics(settings: &Settings, group: &str) -> BTreeSet<String> {
 
 fn unread(replica: &Replica, group: &str, topic: &str) -> FirstOffsets {
     let committed = replica.catalog.offsets_of(group, topic);
-    let first = |id| committed.get(&id).map_or(0, |offset| *offset).max(replica.queues.get(topic, id).first());
-    replica.queues.ids(topic).into_iter().map(|id| (id, first(id))).collect()
+    let offsets = first_offsets(replica, topic, |queue| queue.first()).into_iter();
+    offsets.map(|(id, first)| (id, committed.get(&id).map_or(first, |offset| first.max(*offset)))).collect()
 }

@@ -214,3 +214,38 @@ fn an_undeleted_topic_keeps_its_messages_when_its_set_restarts_at_once() {
          Consume; StopSet",
     );
 }
+
+#[test]
+fn a_group_without_offsets_in_a_set_gets_its_messages_after_an_undeletion() {
+    operations::play::<Simulated>("AddSet; Send Orders Plain B; Delete Orders; Declare Orders Default");
+    operations::play::<Simulated>("Archive; AddSet; Send Payments Plain B; Expire; Delete Payments");
+}
+
+#[test]
+fn a_deletion_can_be_undone_although_its_master_had_yet_to_undo_the_one_before() {
+    operations::play::<Simulated>(
+        "Send Payments Plain A; Delete Payments; Undelete Payments; KillMaster; Delete Payments",
+    );
+}
+
+#[test]
+fn a_command_holds_a_message_that_was_acknowledged_a_moment_ago() {
+    operations::play::<Simulated>(
+        "Archive; Expire; Rewind Billing Payments; PruneGroup Shipping; Send Orders Plain A; DeleteGroup Billing; Expire",
+    );
+}
+
+#[test]
+fn retries_are_held_when_their_topic_lets_unread_messages_expire() {
+    operations::play::<Simulated>(
+        "Archive; Send Orders Plain A; Fail Shipping Orders; Expire; Update Orders ExpireUnread; Expire",
+    );
+}
+
+#[test]
+fn packed_retries_come_back_with_their_topic() {
+    operations::play::<Simulated>(
+        "Archive; Expire; Send Orders Plain A; Fail Shipping Orders; Fail Shipping Payments; Update Payments Limited; \
+         Expire; Expire; DeadLetter Payments; Delete Orders; Consume; Delete Payments",
+    );
+}

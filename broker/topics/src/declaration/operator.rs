@@ -83,11 +83,15 @@ impl Topics {
     }
 
     /// Records that this set has deleted a topic. Until then a new topic of that name would inherit its attributes.
+    /// The other sets also need to know its groups before it can be undeleted, even those that have just begun.
     pub async fn record_deletion(self: &Arc<Self>, topic: &str) {
         let Some(declarer) = self.declarer.get().filter(|_| self.replica.has_declaration()) else { return };
         let link = &mut *declarer.link.lock().await;
         let mut master = Master { topics: self, declarer: &declarer, link };
-        let _or_soon = master.settle(&[Key::new(Kind::Topic, topic)]).await;
+        let settings = master.settings();
+        let groups = settings.topics.deleted().of(topic).take(1).flat_map(|deleted| deleted.offsets.keys());
+        let keys = groups.map(|group| Key::new(Kind::Group, group)).chain([Key::new(Kind::Topic, topic)]);
+        let _or_soon = master.settle(&Vec::from_iter(keys)).await;
     }
 }
 
