@@ -26,7 +26,8 @@ impl Topics {
         if let Some(mastership) = replica.own_mastership() {
             self.until_tables_are_adopted(&mastership).await;
         }
-        let (readers, changes) = (holds::returning_readers(replica, &changes), holds::with_holds(replica, changes));
+        let changes = holds::with_holds(replica, changes).await;
+        let readers = holds::returning_readers(replica, &changes);
         let deleted_by = tokio::time::Instant::now() + DELETION;
         let applied = loop {
             let known = versions.borrow_and_update().settings;
@@ -94,7 +95,8 @@ impl Topics {
     pub async fn change_locally(&self, changes: Vec<Change>) -> Result<(), CatalogError> {
         let replica = &self.replica;
         let (Some(mastership), false) = (replica.own_mastership(), changes.is_empty()) else { return Ok(()) };
-        let (readers, changes) = (holds::returning_readers(replica, &changes), holds::with_holds(replica, changes));
+        let changes = holds::with_holds(replica, changes).await;
+        let readers = holds::returning_readers(replica, &changes);
         let applied = replica.catalog.change(changes.clone()).await?;
         holds::resume(self, readers);
         mastership.tables.publish();
