@@ -19,7 +19,7 @@ use node::clock::{monotonic_ms, wall_ms};
 use proto::body::{ConsumerData, SkipReason};
 use proto::topic::{group_of, validate_topic};
 use proto::{Millis, light_queue};
-use queues::Replica;
+use queues::{LogOffset, Replica};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(crate) const DISCOVERY: Limit<Millis> = Limit { usual: 120_000, small: 50 };
 /// How long running consumers may take to find a new or restarted master.
 const RECONNECTION: Millis = 120_000;
 /// Topics of a heartbeat that are looked up. Other clients wait meanwhile.
-const MOST_SUBSCRIPTIONS: usize = 1_000;
+const MAX_SUBSCRIPTIONS: usize = 1_000;
 
 /// What a group that wants only new messages gets of a queue whose first message is still there, and likely in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,8 @@ impl Groups {
         // This reads old messages of each queue.
         let find = move || beginnings(&reader, &group_name, &topic_name);
         let beginnings = self.replica.quotas.computed(LongWork::Offsets, None, find).await?;
-        let has_young_history = beginnings.iter().any(|it| it.is_young && it.first < it.wanted);
+        let has_young_history =
+            beginnings.iter().any(|beginning| beginning.is_young && beginning.first < beginning.wanted);
         // A topic that has just come to this set is young, and the group may have read it in an undeclared set.
         let reads_young_queues = young == YoungQueues::Whole
             || (has_young_history && self.replica.peers.has_undeclared_sets(&self.replica, topic).await);
@@ -68,7 +69,7 @@ impl Groups {
                     let offset = if is_young && reads_young_queues { first } else { wanted };
                     let queue = GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
                     self.skip(&queue, first..offset, SkipReason::History);
-                    // Without room for it, the group begins anew after each restart, as with RocketMQ.
+                    // Without room for the offset, the group begins anew after each restart, as with RocketMQ.
                     let _has_room = self.commit_first(group, topic, queue_id, offset);
                 }
             }
@@ -80,8 +81,8 @@ impl Groups {
         Ok(())
     }
 
-    /// Lets a group that pops begin at a queue's first message. `own_queues` is the number of queues if the pop has asked
-    /// for this topic, and `None` for a retry topic.
+    /// Lets a group that pops begin at a queue's first message. `own_queues` is the number of queues if the pop has
+    /// asked for this topic, and `None` for a retry topic.
     pub fn begin_in_queue(&self, queue: &GroupQueue, wants_only_new: bool, own_queues: Option<i32>) -> Begun {
         let GroupQueue { topic, group, queue_id } = queue;
         // Another pop may be half way through the queues.
@@ -90,12 +91,59 @@ impl Groups {
         if is_new && wants_only_new && group_of(topic).is_none() {
             return Begun::NeedsWholeTopic;
         }
-        if let Some(queues) = own_queues.filter(|_| is_new) {
+        if is_new && let Some(queues) = own_queues {
             begin_behind_hidden(self, group, topic, queues);
         }
         match self.commit_first(group, topic, *queue_id, self.replica.queues.get(topic, *queue_id).first()) {
             true => Begun::Yes,
             false => Begun::NoRoom,
+        }
+    }
+
+    /// Lets a consumer's group have all messages of the topics that it subscribes to before they exist. It may be away
+    /// when they come. One offset is enough for that, because a queue without one counts as added later.
+    pub fn begin_in_missing_topics(&self, consumer: &ConsumerData) {
+        let replica = &self.replica;
+        let (settings, group) = (replica.catalog.settings(), &consumer.group_name);
+        if !replica.is_master() || !wants_last_offset(consumer) {
+            return;
+        }
+        let topics = consumer.subscription_data_set.iter().take(MAX_SUBSCRIPTIONS).map(|it| &it.topic);
+        let is_missing = |topic: &&String| settings.topics.get(topic).is_none() && validate_topic(topic).is_ok();
+        for topic in topics.filter(is_missing).filter(|topic| group_of(topic).is_none()) {
+            let _has_room = self.commit_first(group, topic, 0, replica.queues.get(topic, 0).first());
+        }
+    }
+
+    /// Whether a group has offsets in all topics to which its consumers subscribe.
+    pub fn has_begun(&self, group: &str) -> bool {
+        let (settings, read) = (self.replica.catalog.settings(), self.replica.catalog.topics_of(group));
+        let is_there = |topic: &str| group_of(topic).is_none() && settings.topics.get(topic).is_some();
+        let clients = self.clients.lock();
+        let mut subscribed = clients.consumers(group).into_iter().flat_map(|it| it.topics());
+        read.iter().any(|topic| is_there(topic)) && subscribed.all(|topic| read.contains(topic) || !is_there(topic))
+    }
+
+    /// Commits what groups are owed of the topics that have just come to this set. These have no history here from
+    /// which a consumer could choose, and the offsets outlast the sets in which the groups have begun.
+    pub fn begin_as_elsewhere(&self, settings: &Settings, topics: &[&str]) {
+        let replica = &self.replica;
+        let (declaration, set) = (&settings.declaration, &replica.config.broker_name);
+        let is_new_here =
+            |name: &&str| declaration.topic(name).is_some_and(|topic| !topic.placements.contains_key(set));
+        let new: BTreeSet<&str> =
+            topics.iter().copied().filter(|topic| settings.topics.get(topic).is_some()).filter(is_new_here).collect();
+        for group in declaration.names(Kind::Group).take_while(|_| !new.is_empty()) {
+            let read = declaration.group(group).into_iter().flat_map(|it| it.reads.values()).flat_map(|it| it.keys());
+            for topic in read.filter(|topic| new.contains(topic.as_str())) {
+                let Some(since) = reads_elsewhere_since(replica, settings, group, topic) else { continue };
+                let _beginning = self.new_groups.lock();
+                for queue_id in 0..settings.topics.config(topic).map_or(0, |it| it.read_queue_nums) {
+                    let queue = replica.queues.get(topic, queue_id);
+                    let wanted = queue.offset_not_after(since - DISCOVERY.get() as i64);
+                    let _has_room = self.commit_first(group, topic, queue_id, wanted.max(queue.first()));
+                }
+            }
         }
     }
 }
@@ -113,7 +161,7 @@ pub enum Begun {
 /// Offsets in one queue.
 struct Beginning {
     first: i64,
-    /// Of the first message that is new to the group.
+    /// The offset of the first message that is new to the group.
     wanted: i64,
     is_young: bool,
 }
@@ -144,10 +192,10 @@ fn begin_behind_hidden(groups: &Groups, group: &str, topic: &str, queues: i32) {
 /// From when on messages are new to a group: wall clock in ms.
 fn wanted_since(groups: &Groups, group: &str, topic: &str, queues: i32) -> i64 {
     let replica = &groups.replica;
-    let subscribed = groups.clients.lock().consumers(group).and_then(|it| it.subscribed_since(topic));
+    let subscribed = groups.clients.lock().consumers(group).and_then(|consumers| consumers.subscribed_since(topic));
     let subscribed = wall_ms() - subscribed.map_or(0, |since| monotonic_ms().saturating_sub(since) as i64);
     // A consumer that comes right after an outage may have subscribed before it, however long it has lasted.
-    let promoted = replica.promoted_ms().filter(|it| subscribed < it + RECONNECTION as i64);
+    let promoted = replica.promoted_ms().filter(|promoted| subscribed < promoted + RECONNECTION as i64);
     let last_before = |queue_id| {
         let next = replica.queues.get(topic, queue_id).local_offset_by_time(promoted?);
         replica.queues.get(topic, queue_id).local_time((next > 0).then(|| next - 1)?)
@@ -158,7 +206,7 @@ fn wanted_since(groups: &Groups, group: &str, topic: &str, queues: i32) -> i64 {
     match created(replica, group) {
         Some(created) => created.min(lately),
         // The topic was deleted and created again. The group may have read it, and has lost its offsets with it.
-        None if replica.log.deleted_below(topic) > queues::LogOffset::ZERO => 0,
+        None if replica.log.deleted_below(topic) > LogOffset::ZERO => 0,
         None => lately,
     }
 }
@@ -174,50 +222,4 @@ pub fn first_since_creation(replica: &Replica, queue: &GroupQueue) -> Option<i64
     let owed = owed_since(replica, &replica.catalog.settings(), &queue.group, &queue.topic);
     let since = created(replica, &queue.group).into_iter().chain(owed).min()?;
     Some(replica.queues.get(&queue.topic, queue.queue_id).offset_not_after(since))
-}
-
-impl Groups {
-    /// Lets a consumer's group have all messages of the topics that it subscribes to before they exist. It may be away when
-    /// they come. One offset is enough for that, because a queue without one counts as added later.
-    pub fn begin_in_missing_topics(&self, consumer: &ConsumerData) {
-        let (settings, group) = (self.replica.catalog.settings(), &consumer.group_name);
-        if !self.replica.is_master() || !wants_last_offset(consumer) {
-            return;
-        }
-        let topics = consumer.subscription_data_set.iter().take(MOST_SUBSCRIPTIONS).map(|it| &it.topic);
-        let is_missing = |topic: &&String| settings.topics.get(topic).is_none() && validate_topic(topic).is_ok();
-        for topic in topics.filter(is_missing).filter(|it| group_of(it).is_none()) {
-            let _has_room = self.commit_first(group, topic, 0, self.replica.queues.get(topic, 0).first());
-        }
-    }
-
-    /// Whether a group has offsets in all topics to which its consumers subscribe.
-    pub fn has_begun(&self, group: &str) -> bool {
-        let (settings, read) = (self.replica.catalog.settings(), self.replica.catalog.topics_of(group));
-        let is_there = |topic: &str| group_of(topic).is_none() && settings.topics.get(topic).is_some();
-        let clients = self.clients.lock();
-        let mut subscribed = clients.consumers(group).into_iter().flat_map(|it| it.topics());
-        read.iter().any(|it| is_there(it)) && subscribed.all(|it| read.contains(it) || !is_there(it))
-    }
-
-    /// Commits what groups are owed of the topics that have just come to this set. These have no history here from which a
-    /// consumer could choose, and the offsets outlast the sets in which the groups have begun.
-    pub fn begin_as_elsewhere(&self, settings: &Settings, topics: &[&str]) {
-        let (declaration, set) = (&settings.declaration, &self.replica.config.broker_name);
-        let is_new_here = |name: &&str| declaration.topic(name).is_some_and(|it| !it.placements.contains_key(set));
-        let new: BTreeSet<&str> =
-            topics.iter().copied().filter(|it| settings.topics.get(it).is_some()).filter(is_new_here).collect();
-        for group in declaration.names(Kind::Group).take_while(|_| !new.is_empty()) {
-            let read = declaration.group(group).into_iter().flat_map(|it| it.reads.values()).flat_map(|it| it.keys());
-            for topic in read.filter(|topic| new.contains(topic.as_str())) {
-                let Some(since) = reads_elsewhere_since(&self.replica, settings, group, topic) else { continue };
-                let _beginning = self.new_groups.lock();
-                for queue_id in 0..settings.topics.config(topic).map_or(0, |it| it.read_queue_nums) {
-                    let queue = self.replica.queues.get(topic, queue_id);
-                    let wanted = queue.offset_not_after(since - DISCOVERY.get() as i64);
-                    let _has_room = self.commit_first(group, topic, queue_id, wanted.max(queue.first()));
-                }
-            }
-        }
-    }
 }

@@ -72,9 +72,9 @@ impl Topics {
     fn note_for_declaration(&self, changes: &[Change], applied: Applied) {
         if applied.touched.any()
             && self.replica.has_declaration()
-            && let Some(declarer) = self.declarer.get()
+            && let Some(reconciler) = self.reconciler.get()
         {
-            declarer.note(changes);
+            reconciler.note(changes);
         }
     }
 

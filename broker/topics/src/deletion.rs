@@ -14,7 +14,7 @@ use queues::{LogOffset, Replica};
 use std::sync::Arc;
 
 /// The changes that begin the deletion of a topic.
-pub(super) fn removal(topics: &Topics, topic: &str, id: Option<u64>) -> Vec<Change> {
+pub(crate) fn removal(topics: &Topics, topic: &str, id: Option<u64>) -> Vec<Change> {
     let retry_topics = retries_to_delete(&topics.replica, topic);
     let kept = keep_for_undeletion(topics, topic, &retry_topics, id).map(|(_, kept)| kept).unwrap_or_default();
     kept.into_iter().chain(retry_topics.into_iter().chain([topic.to_owned()]).map(Change::RemoveTopic)).collect()
@@ -33,12 +33,12 @@ fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
     let has_another = |name: &str| {
         let name = name.strip_prefix(RETRY_PREFIX).unwrap_or_default();
         let pairs = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
-        let mut others = pairs.filter(|it| it.1 != topic);
+        let mut others = pairs.filter(|pair| pair.1 != topic);
         settings.groups.get(name).is_some()
             || others.any(|(group, topic)| settings.groups.get(group).is_some() && settings.topics.get(topic).is_some())
     };
     let names = settings.groups.names().flat_map(names);
-    names.filter(|it| settings.topics.get(it).is_some() && !has_another(it)).collect()
+    names.filter(|name| settings.topics.get(name).is_some() && !has_another(name)).collect()
 }
 
 /// What an operator is told about a deletion.
@@ -46,7 +46,8 @@ fn pop_retry_topics(settings: &Settings, topic: &str) -> Vec<String> {
 pub struct Deletion {
     /// Messages that some group had not read, with the retries.
     pub unread: i64,
-    /// Until when it can be undone: wall clock in ms. `None` while replicas may run a release that cannot undo it.
+    /// Until when the deletion can be undone: wall clock in ms. `None` while replicas may run a release that cannot
+    /// undo it.
     pub kept_until: Option<i64>,
 }
 
@@ -58,29 +59,33 @@ pub fn keep_for_undeletion(
     retry_topics: &[String],
     declared: Option<u64>,
 ) -> Option<(Deletion, Vec<Change>)> {
-    let kept_until = holds::undoable_until(&topics.replica);
-    let (main, mut unread) = as_it_is(topics, topic, kept_until)?;
+    let replica = &topics.replica;
+    let kept_until = holds::undoable_until(replica);
+    let (main, mut unread) = snapshot(topics, topic, kept_until)?;
     let mut kept = vec![DeletedTopic { retry_topics: retry_topics.to_vec(), declared, ..main }];
-    for (retry_topic, retries) in retry_topics.iter().filter_map(|it| as_it_is(topics, it, kept_until)) {
+    for (retry_topic, retries) in
+        retry_topics.iter().filter_map(|retry_topic| snapshot(topics, retry_topic, kept_until))
+    {
         kept[0].keeps_messages |= retry_topic.keeps_messages;
         kept.push(retry_topic);
         unread += retries;
     }
-    if topics.replica.config.has_controllers() && topics.replica.format_version() < UNDELETE_FORMAT {
+    if replica.config.has_controllers() && replica.format_version() < UNDELETE_FORMAT {
         return Some((Deletion { unread, kept_until: None }, Vec::new()));
     }
     let changes = kept.into_iter().map(Arc::new).map(Change::KeepDeletedTopic).collect();
     Some((Deletion { unread, kept_until: Some(kept_until) }, changes))
 }
 
-/// With the number of its unread messages.
-fn as_it_is(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTopic, i64)> {
-    let Replica { catalog, log, queues, .. } = &*topics.replica;
+/// What is kept of a topic, with the number of its unread messages.
+fn snapshot(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTopic, i64)> {
+    let replica = &topics.replica;
+    let Replica { catalog, log, queues, .. } = &**replica;
     let settings = catalog.settings();
     let config = settings.topics.config(topic)?.clone();
-    let unread = unread(&topics.replica, topic);
-    let mut kept = holds::reserved(&topics.replica, &config);
-    lower(&mut kept, &unread.iter().map(|it| (it.queue_id, it.offsets.start)).collect());
+    let unread = unread(replica, topic);
+    let mut kept = holds::reserved(replica, &config);
+    lower(&mut kept, &unread.iter().map(|queue| (queue.queue_id, queue.offsets.start)).collect());
     lower(&mut kept, &settings.topics.holds().of(topic, wall_ms()));
     let owed = groups::owed(&topics.groups, &settings);
     owed.iter().filter(|((of, _), _)| of == topic).for_each(|(_, offsets)| lower(&mut kept, offsets));
@@ -90,16 +95,20 @@ fn as_it_is(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
     }
     let positions = kept.iter().filter_map(|(id, offset)| queues.get(topic, *id).local_position_from(*offset));
     let end = |queue_id| Some((queue_id, queues.get(topic, queue_id).bounds()?.1));
-    let ids = holds::first_offsets(&topics.replica, topic, |queue| queue.first()).into_keys();
+    let ids = holds::first_offsets(replica, topic, |queue| queue.first()).into_keys();
     // This replica may have yet to undo the last deletion. Its queues then lack messages, which may all be unread.
     let undeletion = settings.topics.deleted().undeleted.get(topic);
-    let lacking_from = undeletion.filter(|_| topics.replica.lacks_undeleted(&settings, topic)).map(|mark| mark.from);
+    let lacking_from = undeletion.filter(|_| replica.lacks_undeleted(&settings, topic)).map(|mark| mark.from);
     let has_timers = catalog.timers(|timers| timers.waiting.contains_key(topic));
     let modes = settings.modes.message_request_mode_map.get(topic);
     let deleted = DeletedTopic {
         config,
-        modes: modes.into_iter().flat_map(|it| it.values().cloned()).collect(),
-        offsets: catalog.groups_of(topic).into_iter().map(|it| (it.clone(), catalog.offsets_of(&it, topic))).collect(),
+        modes: modes.into_iter().flat_map(|mode| mode.values().cloned()).collect(),
+        offsets: catalog
+            .groups_of(topic)
+            .into_iter()
+            .map(|group| (group.clone(), catalog.offsets_of(&group, topic)))
+            .collect(),
         ends: ids.filter_map(end).collect(),
         retry_topics: Vec::new(),
         from: lacking_from.unwrap_or(log.deleted_below(topic).get()),
@@ -108,7 +117,7 @@ fn as_it_is(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
         keeps_messages: !kept.is_empty() || has_timers || lacking_from.is_some(),
         declared: None,
     };
-    Some((deleted, unread.iter().map(|it| it.offsets.end - it.offsets.start).sum()))
+    Some((deleted, unread.iter().map(|queue| queue.offsets.end - queue.offsets.start).sum()))
 }
 
 /// The changes that have each replica undo a deletion.

@@ -1,7 +1,7 @@
 //! What an operator's command frees stays for `fileReservedTime`, and returns if its reason does.
 //!
 //! Such a command shortens a `reserve.time`, lets unread messages expire, deletes a group, or moves one on. It comes
-//! with a [`Hold`], which keeps the log and the packs as a group would. Deleted topics are in `undeletions`.
+//! with a [`Hold`], which keeps the log and the packs as a group would. [`crate::deletion`] keeps deleted topics.
 
 use crate::Topics;
 use catalog::attributes::{self, Attributes, HOUR_MS};
@@ -17,24 +17,25 @@ use proto::topic::{group_of, retry_topic};
 use queues::{Queue, Replica};
 use std::collections::{BTreeMap, BTreeSet};
 
+impl Topics {
+    /// Call this before a group is moved on in these topics, or loses its offsets there.
+    pub async fn hold_unread(&self, group: &str, topics: BTreeSet<String>) -> Result<(), ChangeError> {
+        let replica = &self.replica;
+        replica.until_queues_are_complete().await;
+        let freed = unread_of_group(replica, &replica.catalog.settings(), group, topics);
+        // This waits for no slave, because consumers are also moved while the set is too small for changes.
+        Ok(self.change_locally(Vec::from_iter(hold(replica, freed))).await?)
+    }
+}
+
 /// Until when a command that is given now can be undone: wall clock in ms.
 pub(crate) fn undoable_until(replica: &Replica) -> i64 {
     let hours = i64::try_from(replica.live().file_reserved_time).unwrap_or(i64::MAX);
     wall_ms().saturating_add(hours.saturating_mul(HOUR_MS))
 }
 
-impl Topics {
-    /// Call this before a group is moved on in these topics, or loses its offsets there.
-    pub async fn hold_unread(&self, group: &str, topics: BTreeSet<String>) -> Result<(), ChangeError> {
-        self.replica.until_queues_are_complete().await;
-        let freed = unread_of_group(&self.replica, &self.replica.catalog.settings(), group, topics);
-        // This waits for no slave, because consumers are also moved while the set is too small for changes.
-        Ok(self.change_locally(Vec::from_iter(hold(&self.replica, freed))).await?)
-    }
-}
-
 /// Adds the hold for all that these changes free.
-pub(super) async fn with_holds(replica: &Replica, mut changes: Vec<Change>) -> Vec<Change> {
+pub(crate) async fn with_holds(replica: &Replica, mut changes: Vec<Change>) -> Vec<Change> {
     let may_free = |change: &Change| {
         matches!(change, Change::PutTopic(_) | Change::SetAttributes(..) | Change::PutGroup(_) | Change::RemoveGroup(_))
     };
@@ -65,7 +66,7 @@ pub(super) async fn with_holds(replica: &Replica, mut changes: Vec<Change>) -> V
 }
 
 /// The groups whose offsets these changes make count again, each with a topic.
-pub(super) fn returning_readers(replica: &Replica, changes: &[Change]) -> Vec<(String, String)> {
+pub(crate) fn returning_readers(replica: &Replica, changes: &[Change]) -> Vec<(String, String)> {
     let (settings, catalog) = (replica.catalog.settings(), &replica.catalog);
     let of_topic = |topic: &String| match queues::expires_unread(&settings, topic) {
         true => catalog.groups_of(topic).into_iter().map(|group| (group, topic.clone())).collect(),
@@ -82,7 +83,7 @@ pub(super) fn returning_readers(replica: &Replica, changes: &[Change]) -> Vec<(S
 }
 
 /// Moves returning groups past what has expired meanwhile.
-pub(super) fn resume(topics: &Topics, readers: Vec<(String, String)>) {
+pub(crate) fn resume(topics: &Topics, readers: Vec<(String, String)>) {
     let settings = topics.replica.catalog.settings().clone();
     let counts = |(group, topic): &(String, String)| {
         is_reader(&topics.replica, &settings, group) && !queues::expires_unread(&settings, topic)
@@ -109,7 +110,9 @@ fn freed_by_attributes(
     wanted: &Attributes,
 ) -> Vec<(String, FirstOffsets)> {
     let mut freed = BTreeMap::<String, FirstOffsets>::new();
-    let Some(present) = settings.topics.config(topic).filter(|it| it.attributes != *wanted) else { return Vec::new() };
+    let Some(present) = settings.topics.config(topic).filter(|present| present.attributes != *wanted) else {
+        return Vec::new();
+    };
     let wanted = TopicConfig { attributes: wanted.clone(), ..TopicConfig::default() };
     let mut free = |(topic, offsets): (String, FirstOffsets)| lower(freed.entry(topic).or_default(), &offsets);
     if attributes::reserved_ms(&wanted) < attributes::reserved_ms(present) {
@@ -129,7 +132,7 @@ fn freed_by_attributes(
 }
 
 /// From where on a topic's `reserve.time` keeps messages that the log alone would not.
-pub(super) fn reserved(replica: &Replica, topic: &TopicConfig) -> FirstOffsets {
+pub(crate) fn reserved(replica: &Replica, topic: &TopicConfig) -> FirstOffsets {
     match attributes::reserved_ms(topic) > Some(replica.log.reserved_ms()) {
         true => first_offsets(replica, &topic.topic_name, |queue| queue.first_shown()),
         false => FirstOffsets::new(),
@@ -137,11 +140,13 @@ pub(super) fn reserved(replica: &Replica, topic: &TopicConfig) -> FirstOffsets {
 }
 
 /// `first` of each queue with messages. Any queue may have some while this replica has yet to undo a deletion.
-pub(super) fn first_offsets(replica: &Replica, topic: &str, first: impl Fn(Queue<'_>) -> i64) -> FirstOffsets {
+pub(crate) fn first_offsets(replica: &Replica, topic: &str, first: impl Fn(Queue<'_>) -> i64) -> FirstOffsets {
     let settings = replica.catalog.settings();
     let mut offsets: FirstOffsets =
         replica.queues.ids(topic).into_iter().map(|id| (id, first(replica.queues.get(topic, id)))).collect();
-    if let Some(config) = settings.topics.config(topic).filter(|_| replica.lacks_undeleted(&settings, topic)) {
+    if let Some(config) = settings.topics.config(topic)
+        && replica.lacks_undeleted(&settings, topic)
+    {
         offsets.extend((0..config.read_queue_nums).map(|id| (id, 0)));
     }
     offsets
@@ -162,7 +167,7 @@ fn unread_of_group(
     topics.retain(|topic| !queues::expires_unread(settings, topic));
     let own = topics.iter().filter(|topic| group_of(topic).is_none());
     let retries: Vec<_> =
-        own.flat_map(|it| retry_topics(replica, group, it).into_iter().chain([retry_topic(group)])).collect();
+        own.flat_map(|topic| retry_topics(replica, group, topic).into_iter().chain([retry_topic(group)])).collect();
     topics.extend(retries);
     topics.into_iter().map(|topic| (topic.clone(), unread(replica, group, &topic))).collect()
 }

@@ -26,7 +26,7 @@ pub use on_demand::check_group_name;
 pub use unread::{check_order_stays, check_queues_stay_read};
 
 use creations::Creations;
-use declaration::Declarer;
+use declaration::Reconciler;
 use groups::Groups;
 use node::access::Secret;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -40,7 +40,7 @@ pub struct Topics {
     groups: Arc<Groups>,
     /// Encrypts the declaration's users and policies.
     secret: Option<Secret>,
-    declarer: WhileMaster<Declarer>,
+    reconciler: WhileMaster<Reconciler>,
     creations: Mutex<Creations>,
     /// See [`Topics::lock_layouts`].
     layouts: RwLock<()>,
@@ -51,13 +51,13 @@ pub struct Topics {
 impl Topics {
     pub fn new(replica: Arc<Replica>, groups: Arc<Groups>) -> Arc<Topics> {
         let secret = replica.config.secret().unwrap_or_default();
-        let (declarer, creations, layouts, registration, topic_changes) = Default::default();
-        Arc::new(Topics { replica, groups, secret, declarer, creations, layouts, registration, topic_changes })
+        let (reconciler, creations, layouts, registration, topic_changes) = Default::default();
+        Arc::new(Topics { replica, groups, secret, reconciler, creations, layouts, registration, topic_changes })
     }
 
     /// Call this whenever the replica's mastership has changed.
     pub fn follow_mastership(&self) {
-        self.declarer.replace(self.replica.own_mastership().map(Declarer::new));
+        self.reconciler.replace(self.replica.own_mastership().map(Reconciler::new));
     }
 
     /// Keeps the layouts of FIFO topics from being closed. A send holds this from the check of its layout until it is

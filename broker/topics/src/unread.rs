@@ -10,9 +10,9 @@ use queues::Replica;
 use std::ops::Range;
 
 /// The messages of a queue that some group has not read.
-pub(super) struct Unread {
-    pub(super) queue_id: i32,
-    pub(super) offsets: Range<i64>,
+pub(crate) struct Unread {
+    pub(crate) queue_id: i32,
+    pub(crate) offsets: Range<i64>,
     /// The group that is furthest behind. `None` if no group reads the topic.
     group: Option<String>,
 }
@@ -21,7 +21,8 @@ pub(crate) fn unread(replica: &Replica, topic: &str) -> Vec<Unread> {
     let groups = readers_of(replica, &replica.catalog.settings(), topic);
     let of_queue = |queue_id| {
         let (min, end) = replica.queues.get(topic, queue_id).bounds()?;
-        let offsets = groups.iter().map(|it| (replica.catalog.offset(it, topic, queue_id).unwrap_or(min), Some(it)));
+        let offsets =
+            groups.iter().map(|group| (replica.catalog.offset(group, topic, queue_id).unwrap_or(min), Some(group)));
         let (first, group) = offsets.min().unwrap_or((min, None));
         (first < end).then(|| Unread { queue_id, offsets: first.max(min)..end, group: group.cloned() })
     };
@@ -32,7 +33,8 @@ pub(crate) fn unread(replica: &Replica, topic: &str) -> Vec<Unread> {
 /// keep the numbers that it has.
 pub fn check_queues_stay_read(replica: &Replica, wanted: &TopicConfig) -> Result<(), String> {
     let TopicConfig { topic_name: topic, read_queue_nums: read, write_queue_nums: write, .. } = wanted;
-    let present = replica.catalog.settings().topics.config(topic).map(|it| (it.read_queue_nums, it.write_queue_nums));
+    let present =
+        replica.catalog.settings().topics.config(topic).map(|config| (config.read_queue_nums, config.write_queue_nums));
     if write > read && present.is_none_or(|(were_read, were_written)| *read < were_read || *write > were_written) {
         return Err(format!(
             "writeQueueNums {write} is above readQueueNums {read}, so nobody would get the messages of the other \
@@ -40,7 +42,8 @@ pub fn check_queues_stay_read(replica: &Replica, wanted: &TopicConfig) -> Result
         ));
     }
     let Some((were_read, _)) = present.filter(|(were_read, _)| read < were_read) else { return Ok(()) };
-    let Some(hidden) = unread(replica, topic).into_iter().find(|it| (*read..were_read).contains(&it.queue_id)) else {
+    let Some(hidden) = unread(replica, topic).into_iter().find(|queue| (*read..were_read).contains(&queue.queue_id))
+    else {
         return Ok(());
     };
     let Unread { queue_id, offsets, group } = hidden;
@@ -59,21 +62,26 @@ pub fn check_queues_stay_read(replica: &Replica, wanted: &TopicConfig) -> Result
 /// across such a change only where they choose the queues and hand the messages out, as they do for gRPC clients.
 pub fn check_order_stays(replica: &Replica, wanted: &TopicConfig) -> Result<(), String> {
     let (settings, topic) = (replica.catalog.settings(), &wanted.topic_name);
-    if settings.topics.config(topic).is_none_or(|it| !is_fifo(it) || it.write_queue_nums == wanted.write_queue_nums) {
+    if settings
+        .topics
+        .config(topic)
+        .is_none_or(|config| !is_fifo(config) || config.write_queue_nums == wanted.write_queue_nums)
+    {
         return Ok(());
     }
-    for group in replica.catalog.groups_of(topic).into_iter().filter(|it| is_reader(replica, &settings, it)) {
-        let pulls_in_order = replica.catalog.read(|it| it.locks().is_group_locked(monotonic_ms(), &group));
+    for group in replica.catalog.groups_of(topic).into_iter().filter(|group| is_reader(replica, &settings, group)) {
+        let pulls_in_order = replica.catalog.read(|progress| progress.locks().is_group_locked(monotonic_ms(), &group));
         for queue_id in replica.queues.ids(topic) {
             let (first, end) = replica.queues.get(topic, queue_id).bounds().unwrap_or_default();
-            let next = replica.catalog.offset(&group, topic, queue_id).map_or(first, |it| it.max(first));
+            let next = replica.catalog.offset(&group, topic, queue_id).map_or(first, |committed| committed.max(first));
             if next >= end {
                 continue;
             }
             // A message that only a pack has counts as one whose producer chose the queue.
             let found = replica.queues.get(topic, queue_id).local_next(next);
-            let unread = found.messages.first().and_then(|it| Record::decode(it).ok());
-            let is_placed = unread.is_some_and(|it| properties::get(it.properties, properties::SHARDING_KEY).is_some());
+            let unread = found.messages.first().and_then(|bytes| Record::decode(bytes).ok());
+            let is_placed =
+                unread.is_some_and(|record| properties::get(record.properties, properties::SHARDING_KEY).is_some());
             if pulls_in_order || !is_placed || !replica.has_declaration() {
                 return Err(format!(
                     "group {group} has a backlog in queue {queue_id}, which later messages of the same keys would \

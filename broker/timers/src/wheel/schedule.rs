@@ -258,7 +258,7 @@ impl Schedule {
         // Such timers may also be behind the horizon.
         let delivered = self.progress.delivered;
         let is_late = self.near.peek().is_some_and(|first| first.0 <= delivered)
-            || self.complete_to().is_some_and(|complete_to| complete_to < delivered);
+            || self.complete_to().is_some_and(|complete| complete < delivered);
         if !is_late && self.under_way.is_none() {
             self.progress.read_to = self.next;
         }

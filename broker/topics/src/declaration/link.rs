@@ -1,5 +1,6 @@
 //! Exchanges entries with the controllers, and knows what these lack. Users and policies travel encrypted.
 
+use super::reconcile::Progress;
 use crate::Topics;
 use catalog::declaration::{Declaration, Entry, Key, Kind};
 use config::error::ChangeError;
@@ -23,7 +24,7 @@ pub(super) struct Link {
     owed: BTreeMap<Key, u64>,
     /// Entries that another secret has encrypted. This set can neither follow nor change them.
     pub(super) unreadable: BTreeSet<Key>,
-    pub(super) progress: super::settle::Progress,
+    pub(super) progress: Progress,
 }
 
 impl Link {

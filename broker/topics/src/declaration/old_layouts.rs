@@ -25,7 +25,7 @@ pub(super) struct OldLayouts {
 }
 
 impl OldLayouts {
-    /// Call this for each topic and group that was settled.
+    /// Call this for each topic and group that was reconciled.
     pub(super) fn watch(&mut self, replica: &Replica, settings: &Settings, key: &Key) {
         let changed = |name: &str| settings.declaration.topic(name).filter(|topic| topic.has_old_layouts());
         let name = || key.name.to_string();
@@ -39,7 +39,7 @@ impl OldLayouts {
         }
     }
 
-    /// The entries that have to be settled again.
+    /// The entries that have to be reconciled again.
     pub(super) fn due(&mut self, replica: &Replica, settings: &Settings, now: Millis) -> BTreeSet<Key> {
         let mut due = std::mem::take(&mut self.open);
         if now >= self.swept_at + SWEEP_INTERVAL {

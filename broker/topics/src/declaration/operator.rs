@@ -1,7 +1,7 @@
 //! An operator's changes. The controllers have them first, so each set gets them, also one that is away.
 
 use super::is_declarable;
-use super::settle::Master;
+use super::reconcile::Master;
 use crate::Topics;
 use crate::holds::undoable_until;
 use catalog::declaration::propose::{self, Reach};
@@ -41,13 +41,13 @@ impl Topics {
         decide: impl Fn(&Settings) -> Result<Declaring, E>,
     ) -> Result<Result<(), E>, ChangeError> {
         let replica = &self.replica;
-        let declarer = self.declarer.get().ok_or(catalog::CatalogError::NotMaster)?;
+        let reconciler = self.reconciler.get().ok_or(catalog::CatalogError::NotMaster)?;
         // Also before there is a declaration: the set must not join it in the middle of a change.
         let mut link = match replica.config.has_controllers() {
-            true => Some(declarer.link.lock().await),
+            true => Some(reconciler.link.lock().await),
             false => None,
         };
-        let Some(link) = link.as_deref_mut().filter(|_| replica.has_declaration()) else {
+        let (Some(link), true) = (link.as_deref_mut(), replica.has_declaration()) else {
             let decided = decide(&replica.catalog.settings());
             return match decided {
                 Ok(Declaring::Changes(changes, _)) => self.change(changes).await.map(|_| Ok(())),
@@ -57,8 +57,8 @@ impl Topics {
             };
         };
         replica.check_size_of_set()?;
-        self.until_tables_are_adopted(&declarer.mastership).await;
-        let mut master = Master { topics: self, declarer: &declarer, link };
+        self.until_tables_are_adopted(&reconciler.mastership).await;
+        let mut master = Master { topics: self, reconciler: &reconciler, link };
         master.catch_up().await?;
         let wanted = loop {
             master.follow_shared().await?;
@@ -79,28 +79,28 @@ impl Topics {
         let placed: Vec<Key> = changes.iter().filter_map(placed_topic).collect();
         self.change(changes).await?;
         // The other sets know the queues when the operator has the response. After a failure they soon do.
-        let _is_recorded = master.settle(&placed).await;
+        let _is_recorded = master.reconcile(&placed).await;
         Ok(Ok(()))
     }
 
     /// Records that this set has deleted a topic. Until then a new topic of that name would inherit its attributes.
     /// The other sets also need to know its groups before it can be undeleted, even those that have just begun.
     pub async fn record_deletion(self: &Arc<Self>, topic: &str) {
-        let Some(declarer) = self.declarer.get().filter(|_| self.replica.has_declaration()) else { return };
-        let link = &mut *declarer.link.lock().await;
-        let mut master = Master { topics: self, declarer: &declarer, link };
+        let (Some(reconciler), true) = (self.reconciler.get(), self.replica.has_declaration()) else { return };
+        let link = &mut *reconciler.link.lock().await;
+        let mut master = Master { topics: self, reconciler: &reconciler, link };
         let settings = master.settings();
         let groups = settings.topics.deleted().of(topic).take(1).flat_map(|deleted| deleted.offsets.keys());
         let keys = groups.map(|group| Key::new(Kind::Group, group)).chain([Key::new(Kind::Topic, topic)]);
-        let _or_soon = master.settle(&Vec::from_iter(keys)).await;
+        let _or_soon = master.reconcile(&Vec::from_iter(keys)).await;
     }
 }
 
 impl Master<'_> {
     /// A change may build on one that another master has just made, as a policy does on its user.
     async fn follow_shared(&self) -> Result<(), ChangeError> {
-        let unsettled: Vec<Key> = self.declarer.unsettled.lock().range(Key::new(Kind::Group, "")..).cloned().collect();
-        self.follow(&unsettled).await
+        let dirty: Vec<Key> = self.reconciler.dirty.lock().range(Key::new(Kind::Group, "")..).cloned().collect();
+        self.follow(&dirty).await
     }
 }
 

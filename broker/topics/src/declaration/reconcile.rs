@@ -3,7 +3,7 @@
 use super::link::Link;
 use super::old_layouts::OldLayouts;
 use super::own_queues::OwnQueues;
-use super::{Declarer, is_declarable};
+use super::{FAILED, Reconciler, is_declarable};
 use crate::Topics;
 use crate::deletion::{begin_undeletion, removal};
 use catalog::declaration::record::Recorder;
@@ -12,14 +12,14 @@ use catalog::{Change, Settings};
 use config::error::ChangeError;
 use node::clock::{monotonic_ms, wall_ms};
 use proto::Millis;
-use proto::body::SetState;
+use proto::body::{OpaqueEntry, SetState};
 use proto::topic::is_system_group;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Keys that one step settles.
+/// Keys that one step reconciles.
 const AT_A_TIME: usize = 1_000;
-/// Time between two looks at all groups, while offsets come and go.
+/// Time between two polls of all groups, while offsets come and go.
 const GROUPS_INTERVAL: Millis = 1_000;
 
 /// Stands for all users and policies.
@@ -34,13 +34,14 @@ pub(super) struct Progress {
     is_first_reading: Option<bool>,
     has_joined: bool,
     old_layouts: OldLayouts,
-    /// [`catalog::Progress::readers_revision`] at the last look at all groups, and when that was.
+    /// [`catalog::Progress::readers_revision`] at the last poll of all groups, and when that was.
     groups_seen: (u64, Millis),
 }
 
+/// A master's reconciler while it holds the link to the controllers.
 pub(super) struct Master<'a> {
     pub(super) topics: &'a Arc<Topics>,
-    pub(super) declarer: &'a Declarer,
+    pub(super) reconciler: &'a Reconciler,
     pub(super) link: &'a mut Link,
 }
 
@@ -77,7 +78,7 @@ impl Master<'_> {
         Ok(())
     }
 
-    async fn exchange(&mut self, mut offered: Vec<proto::body::OpaqueEntry>) -> Result<(), ChangeError> {
+    async fn exchange(&mut self, mut offered: Vec<OpaqueEntry>) -> Result<(), ChangeError> {
         loop {
             let page = self.link.exchange(self.topics, std::mem::take(&mut offered)).await?;
             let settings = self.settings();
@@ -93,11 +94,11 @@ impl Master<'_> {
             }
             self.link.advance(page.cursor);
             if self.settings().declaration.sets() != settings.declaration.sets() {
-                self.unsettle(self.all_keys());
+                self.mark_dirty(self.all_keys());
                 self.topics.register_soon();
             }
             let is_user = |key: &Key| matches!(key.kind, Kind::User | Kind::Policy);
-            self.unsettle(keys.into_iter().map(|key| if is_user(&key) { all_users() } else { key }));
+            self.mark_dirty(keys.into_iter().map(|key| if is_user(&key) { all_users() } else { key }));
             if !page.has_more {
                 return Ok(());
             }
@@ -121,7 +122,10 @@ impl Master<'_> {
             }
             self.exchange(opaque).await?;
             let declaration = &self.settings().declaration;
-            if written.iter().any(|it| declaration.entry(it.key.kind, &it.key.name).is_none_or(|own| **own != *it)) {
+            if written
+                .iter()
+                .any(|entry| declaration.entry(entry.key.kind, &entry.key.name).is_none_or(|own| **own != *entry))
+            {
                 return Ok(false);
             }
             entries = &entries[count..];
@@ -156,7 +160,7 @@ impl Master<'_> {
             self.topics.replica.catalog.make_current();
             self.topics.register_soon();
         }
-        self.unsettle(all);
+        self.mark_dirty(all);
         Ok(())
     }
 
@@ -173,34 +177,34 @@ impl Master<'_> {
         names.map(|name| Key::new(Kind::Group, name)).collect()
     }
 
-    fn unsettle(&self, keys: impl IntoIterator<Item = Key>) {
-        self.declarer.unsettled.lock().extend(keys);
+    fn mark_dirty(&self, keys: impl IntoIterator<Item = Key>) {
+        self.reconciler.dirty.lock().extend(keys);
     }
 
     /// Finds what has changed without a change of the settings.
-    pub(super) fn look(&mut self) {
+    pub(super) fn poll(&mut self) {
         let (revision, now) = (self.topics.replica.catalog.read(catalog::Progress::readers_revision), monotonic_ms());
         let (seen, seen_at) = self.link.progress.groups_seen;
         if revision != seen && now >= seen_at + GROUPS_INTERVAL {
             self.link.progress.groups_seen = (revision, now);
-            self.unsettle(self.all_groups());
+            self.mark_dirty(self.all_groups());
         }
-        if self.declarer.unsettled.lock().is_empty() {
+        if self.reconciler.dirty.lock().is_empty() {
             let settings = self.settings();
             let due = self.link.progress.old_layouts.due(&self.topics.replica, &settings, now);
-            self.unsettle(due);
+            self.mark_dirty(due);
         }
     }
 
-    pub(super) async fn settle_some(&mut self) -> Result<(), ChangeError> {
+    pub(super) async fn reconcile_some(&mut self) -> Result<(), ChangeError> {
         let keys: Vec<Key> = {
-            let mut unsettled = self.declarer.unsettled.lock();
-            std::iter::from_fn(|| unsettled.pop_last()).take(AT_A_TIME).collect()
+            let mut dirty = self.reconciler.dirty.lock();
+            std::iter::from_fn(|| dirty.pop_last()).take(AT_A_TIME).collect()
         };
-        self.settle(&keys).await.inspect_err(|_| self.unsettle(keys))
+        self.reconcile(&keys).await.inspect_err(|_| self.mark_dirty(keys))
     }
 
-    pub(super) async fn settle(&mut self, keys: &[Key]) -> Result<(), ChangeError> {
+    pub(super) async fn reconcile(&mut self, keys: &[Key]) -> Result<(), ChangeError> {
         loop {
             self.follow(keys).await?;
             if self.record(keys, false).await? {
@@ -227,7 +231,7 @@ impl Master<'_> {
         let (settings, mut changes) = (self.settings(), Vec::new());
         changes
             .extend(self.of_kind(keys, Kind::Topic).filter_map(|key| follow::topic(&settings, self.set(), &key.name)));
-        // The end of the deletion unsettles the topic again.
+        // The end of the deletion marks the topic dirty again.
         let deleted = self.of_kind(keys, Kind::Topic).filter(|key| !settings.topics.is_being_deleted(&key.name));
         let undone = deleted.filter_map(|key| deletion::to_undo(&settings, self.set(), &key.name));
         changes.extend(undone.flat_map(|topic| begin_undeletion(&self.topics.replica, topic)));
@@ -269,7 +273,7 @@ impl Master<'_> {
         entries.retain(|entry| !self.link.unreadable.contains(&entry.key) && self.fits(entry));
         if tells_of_queues && replica.catalog.is_current() {
             // Other sets rely on queues and their ends, so no successor may lack what these entries say.
-            let tables = &self.declarer.mastership.tables;
+            let tables = &self.reconciler.mastership.tables;
             tables.replicated(tables.publish()).await?;
         }
         self.write(&entries, has_users).await
@@ -280,7 +284,7 @@ impl Master<'_> {
         let batch = self.link.batch([entry.clone(), self.settings().declaration.next_turn()].into_iter());
         let fits = batch.is_ok_and(|batch| batch.len() == 2);
         if !fits {
-            super::FAILED.log(|suppressed| tracing::warn!(key = %entry.key, suppressed, "too large to be declared"));
+            FAILED.log(|suppressed| tracing::warn!(key = %entry.key, suppressed, "too large to be declared"));
         }
         fits
     }
