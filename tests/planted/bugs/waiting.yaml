@@ -4,81 +4,70 @@
   what: the rollback of a lost transaction ends another one at its place
   test: remoting::tests::transactions::the_end_of_a_transaction_that_an_old_master_has_lost_ends_no_other
   edits:
-    - file: broker/transactions/src/end.rs
-      sound: names_another(request, &half)
+    - sound: names_another(request, &half)
       faulty: 'false'
 
 - name: LateCommitIsDropped
   what: the commit of a transaction that was given up delivers nothing
   test: tests::a_transaction_that_was_given_up_is_delivered_by_its_first_commit
   edits:
-    - file: broker/transactions/src/open.rs
-      sound: half.original.into_iter().collect()
+    - sound: half.original.into_iter().collect()
       faulty: Vec::new()
 
 - name: ForgottenCommitSucceeds
   what: a new master answers success to a commit of what was given up
   test: tests::the_commit_of_what_rocketmq_has_given_up_is_refused_with_the_cure
   edits:
-    - file: broker/transactions/src/end.rs
-      sound: 'transactions::may_be_given_up(broker, request.position)'
+    - sound: may_be_given_up(replica, request.position)
       faulty: 'false'
 
 - name: ChangedHalfMessageIsCommitted
   what: a half message that the disk has changed gets a new checksum
   test: remoting::tests::transactions::a_prepared_message_that_the_disk_has_changed_is_not_committed_as_it_is
   edits:
-    - file: broker/transactions/src/end.rs
-      after: impl Mastership
-      sound: broker.store.intact_record_at(request.position)
-      faulty: broker.store.record_at(request.position)
+    - sound: replica.log.intact_record_at(request.position)
+      faulty: replica.log.record_at(request.position)
 
 - name: ForgedHalfMessageEndsAnother
   what: what looks like a half message inside a body ends a transaction
   test: remoting::tests::transactions::what_looks_like_a_half_message_in_a_body_ends_nothing
   edits:
-    - file: broker/transactions/src/end.rs
-      sound: '!open.is_at(half_offset, request.position)'
+    - sound: '!claims.is_at(half_offset, request.position)'
       faulty: 'false'
 
 - name: MovedTimerOutlivesRecall
   what: a successor delivers a timer that was moved behind its recall
   test: waiting::timers::schedule::tests::a_timer_that_was_moved_behind_its_recall_stays_recalled_for_a_successor
   edits:
-    - file: broker/timers/src/wheel/schedule.rs
-      sound: '!self.first_waiting_due().is_some_and(recalls)'
+    - sound: '!self.first_waiting_due().is_some_and(recalls)'
       faulty: 'true'
 
 - name: DeliveredTimerIsRecalled
   what: a timer that came while a clock was ahead is recalled with success
   test: remoting::tests::timers::what_may_have_been_delivered_too_early_cannot_be_recalled
   edits:
-    - file: broker/timers/src/recall.rs
-      sound: timers.may_have_delivered(handle.due, latest)
+    - sound: timers.may_have_delivered(handle.due, latest)
       faulty: 'false'
 
 - name: DelayedMessageExpires
   what: a log file is deleted while a message in it waits for its level
   test: remoting::tests::redelivery::an_expired_file_stays_while_a_message_in_it_waits_for_its_level
   edits:
-    - file: broker/src/disk/retention.rs
-      sound: waiting::first_delayed_position(broker)
+    - sound: timers::first_delayed_position(&broker.replica).get()
       faulty: Offset::MAX
 
 - name: ShortenedLevelDeliversAtOnce
   what: delayed messages come at once if their level was shortened
   test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/timers/src/delay/level.rs
-      sound: stored().is_none_or(|it| it > latest)
+    - sound: stored().is_none_or(|stored| stored > latest)
       faulty: 'true'
 
 - name: ClockSkewDeliversAtOnce
   what: delayed messages come at once if the new master's clock is behind
   test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
-    - file: broker/timers/src/delay/level.rs
-      sound: now.saturating_add(skew)
+    - sound: now.saturating_add(skew)
       faulty: now
 
 - name: OrderedPopGoesToRetryTopic
@@ -94,88 +83,77 @@
   what: a receipt of another broker set ends a message that nobody popped
   test: remoting::tests::pop::a_receipt_of_another_broker_set_is_named_so_whatever_its_topic_and_offset
   edits:
-    - file: broker/messaging/src/broker.rs
-      sound: named == own
+    - sound: named == own
       faulty: 'true'
 
 - name: ForeignPopIsServed
   what: a pop that is meant for another broker set takes messages
   test: remoting::tests::pop::a_pop_for_another_broker_set_takes_nothing
   edits:
-    - file: broker/src/wire/consume.rs
-      sound: frame.ext.get(BROKER_SET).unwrap_or("")
+    - sound: frame.ext.get(BROKER_SET).unwrap_or("")
       faulty: '""'
 
 - name: CommitEndsReset
   what: a commit ends a reset although the group never went back
   test: remoting::tests::resets::a_consumer_that_reads_ahead_follows_a_reset_to_the_offset_that_it_commits
   edits:
-    - file: broker/groups/src/offsets.rs
-      sound: by != CommittedBy::Pull
+    - sound: by != CommittedBy::Pull
       faulty: 'false'
 
 - name: ReplacedMasterDeletesTopic
   what: a replaced master deletes a topic that its successor has made anew
   test: tests::deleting::a_master_that_was_replaced_deletes_no_topic
   edits:
-    - file: broker/store/src/queues/topics.rs
-      sound: '!matches!(writer.gate, AppendGate::Open(epoch) if epoch == required)'
+    - sound: '!matches!(writer.gate, AppendGate::Open(epoch) if epoch == required)'
       faulty: 'false'
 
 - name: LateDeletionTakesLaterEpochs
   what: a deletion that is finished late takes the messages of later masters
   test: remoting::tests::settings::a_deletion_that_is_finished_late_leaves_the_messages_of_later_epochs
   edits:
-    - file: broker/messaging/src/deletions.rs
-      sound: end_of_epoch(broker, removed_in)
+    - sound: end_of_epoch(broker, removed_in)
       faulty: None::<Offset>
 
 - name: DeletionEndsLaterMark
   what: the end of a deletion removes the mark of a later one (S13)
   test: settings::topics::tests::an_unchanged_topic_does_not_move_the_version
   edits:
-    - file: broker/catalog/src/settings/topics.rs
-      sound: self.being_deleted.get(name) == Some(&removed_in)
+    - sound: self.being_deleted.get(name) == Some(&removed_in)
       faulty: self.being_deleted.contains_key(name)
 
 - name: BegunDeletionIsLeft
   what: nobody finishes a deletion that an earlier process has begun
   test: remoting::tests::settings::a_deletion_that_was_begun_is_finished_by_the_next_process
   edits:
-    - file: broker/messaging/src/deletions.rs
-      sound: marked.is_empty()
+    - sound: marked.is_empty()
       faulty: 'true'
 
 - name: ReturningMasterSkipsTimers
   what: a returning master takes over the progress of a slave that has never had its oldest timers
   test: peers::sync::returning_master::tests::a_master_takes_only_what_is_further_than_its_own
   edits:
-    - file: broker/src/peers/sync/returning_master.rs
-      sound: has_from(TIMER_TOPIC, 0, first_open.unwrap_or(0))
+    - sound: has_from(TIMER_TOPIC, 0, first_open.unwrap_or(0))
       faulty: 'true'
 
 - name: FixedSlaveForgetsTheFirstTimer
   what: a slave with a fixed role does not know which files its master's timers need
   test: peers::sync::java::tests::a_master_without_timers_leaves_their_progress_as_it_is
   edits:
-    - file: broker/src/peers/sync/java.rs
-      sound: delays.as_ref().and_then(|it| it.timers.clone())
+    - sound: delays.as_ref().and_then(|it| it.timers.clone())
       faulty: None
 
 - name: SlaveKeepsConsumersThatItCannotServe
   what: a slave that cannot read a queue does not send its consumers to the master
   test: consume::pull_decision::tests::only_a_master_that_knows_its_queues_moves_a_consumer_back
   edits:
-    - file: broker/groups/src/pull/decision.rs
-      sound: slave && master_may_have(status)
+    - sound: slave && master_may_have(status)
       faulty: slave && master_may_have(status) && status != GetStatus::OffsetFoundNull
 
 - name: FirstLiteMessagesAreSkipped
   what: a client that has subscribed to a new lite topic gets only the last of its first messages
   test: remoting::tests::light_queues::a_client_gets_the_messages_of_its_lite_topics_in_order
   edits:
-    - file: broker/pop/src/request/lite.rs
-      after: no queue to keep an offset for.
+    - after: no queue to keep an offset for.
       sound: 'false'
       faulty: 'true'
 
@@ -183,48 +161,42 @@
   what: a slave that acts for its master hands out again all that follows one unacknowledged pop
   test: acting::a_slave_delivers_to_another_master_and_gives_the_progress_back
   edits:
-    - file: broker/src/peers/sync/java.rs
-      sound: it.next <= end
+    - sound: it.next <= end
       faulty: 'false'
 
 - name: OldPopsOfRocketmqAreDropped
   what: what a RocketMQ broker has popped before a pause of hours never comes again
   test: waiting::pop::revive::tests::a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it
   edits:
-    - file: broker/pop/src/revive.rs
-      sound: wall_ms().saturating_sub(it.pop_time)
+    - sound: wall_ms().saturating_sub(point.pop_time)
       faulty: '0'
 
 - name: PullsFillTheOffsetTable
   what: pulls store offsets for light queues that do not exist, until no slave can copy the table
   test: remoting::tests::light_queues::a_pull_stores_no_offset_for_a_light_queue_that_does_not_exist
   edits:
-    - file: broker/groups/src/pull.rs
-      sound: '!broker.has_queue(topic, *queue_id)'
+    - sound: '!replica.has_queue(topic, *queue_id)'
       faulty: 'false'
 
 - name: MisdatedTimerKeepsTheLog
   what: a timer that was stored while the clock was far ahead keeps every later file of the log
   test: waiting::timers::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
   edits:
-    - file: broker/timers/src/wheel/schedule.rs
-      sound: stored > now.saturating_add(MISDATED_MS)
+    - sound: stored > now.saturating_add(MISDATED_MS)
       faulty: 'false'
 
 - name: ReturningMasterDropsPops
   what: a returning master hands out again all that its slave has popped behind a message that only it had finished
   test: peers::sync::returning_master::tests::a_master_takes_the_pops_of_a_slave_that_still_waits_for_what_the_master_has_finished
   edits:
-    - file: broker/catalog/src/progress.rs
-      sound: popped.above(done)
+    - sound: popped.above(done)
       faulty: popped.above(0)
 
 - name: SilentNameserverHoldsUpAssignments
   what: while the first nameserver is silent, consumers that ask the broker for their queues get none
   test: remoting::tests::new_groups::a_silent_nameserver_keeps_no_consumer_from_its_queues
   edits:
-    - file: broker/src/peers/nameservers.rs
-      sound: if is_last { TIMEOUT } else { NEXT_AFTER }
+    - sound: if is_last { TIMEOUT } else { NEXT_AFTER }
       faulty: TIMEOUT
 
 - name: LaggingSlaveSkipsWaitingMessages
@@ -247,16 +219,14 @@
   what: a slave passes messages whose copies it lacks, and loses them when it is made the master
   test: follower::tests::scripts::updates_wait_for_the_log_and_settings_do_not
   edits:
-    - file: broker/catalog/src/progress.rs
-      sound: self.offsets.at(key, *queue).is_some()
+    - sound: self.offsets.at(key, *queue).is_some()
       faulty: 'false'
 
 - name: LateTimersBehindTheHorizonArePassed
   what: a successor skips late timers that did not fit the memory
   test: waiting::timers::schedule::tests::late_timers_that_do_not_fit_the_memory_are_not_passed_either
   edits:
-    - file: broker/timers/src/wheel/schedule.rs
-      sound: 'self.complete_to().is_some_and(|it| it < delivered)'
+    - sound: self.complete_to().is_some_and(|complete| complete < delivered)
       faulty: 'false'
 
 - name: RunningConsumerSkipsAfterALoss
@@ -271,24 +241,21 @@
   what: a lagging member takes a waiting message for delivered, and lacks its copy (S13)
   test: peers::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
   edits:
-    - file: broker/catalog/src/follower/pending.rs
-      sound: batch.needs <= log_end
+    - sound: batch.needs <= log_end
       faulty: 'true'
 
 - name: PopSkipsAnAddedQueue
   what: a group that pops begins at the end of a queue that was added while it was away
   test: remoting::tests::pop::a_group_gets_all_of_a_queue_that_was_added_while_it_was_away
   edits:
-    - file: broker/pop/src/request/read.rs
-      sound: 'broker.queues.get(topic, *queue_id).first()'
-      faulty: 'broker.queues.get(topic, *queue_id).end()'
+    - sound: self.replica.queues.get(topic, *queue_id).first()
+      faulty: self.replica.queues.get(topic, *queue_id).end()
 
 - name: LateDeletionTakesNewLightMessages
   what: a deletion that is finished late deletes what a light queue has got since
   test: remoting::tests::light_queues::a_deletion_that_is_finished_late_leaves_what_a_light_queue_has_got_since
   edits:
-    - file: broker/messaging/src/deletions.rs
-      after: removed_in).into_iter().chain(
+    - after: removed_in).into_iter().chain(
       sound: at_removal
       faulty: None::<Offset>
 
@@ -304,48 +271,42 @@
   what: a consumer with its own offsets skips the next messages of an expired light queue
   test: remoting::tests::light_queues::an_expired_light_queue_goes_on_with_its_numbers
   edits:
-    - file: broker/store/src/queues/topics.rs
-      sound: unused.iter().filter(|it| light_queue::is_light(it)).count() <= light_queues
+    - sound: unused.iter().filter(|it| light_queue::is_light(it)).count() <= light_queues
       faulty: 'false'
 
 - name: ExpiredPopsStayInFlight
   what: expired messages in flight use up the limit of all groups
   test: waiting::pop::table::tests::what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_is_deleted
   edits:
-    - file: broker/pop/src/table.rs
-      sound: 'entry.queue.committed() >= first'
+    - sound: 'entry.queue.committed() >= first'
       faulty: 'true'
 
 - name: ClientsForgePopCheckpoints
   what: a producer writes a checkpoint, and a group skips its messages
   test: remoting::tests::pop::what_a_rocketmq_master_has_popped_comes_again_unless_it_is_acknowledged
   edits:
-    - file: proto/src/topic.rs
-      sound: '!topic.starts_with(REVIVE_TOPIC_PREFIX)'
+    - sound: '!topic.starts_with(REVIVE_TOPIC_PREFIX)'
       faulty: 'true'
 
 - name: EarlyAcknowledgementsGrowWithoutBound
   what: a consumer fills the memory with acknowledgements of an earlier master
   test: waiting::pop::table::tests::what_is_acknowledged_before_it_is_handed_out_has_a_limit_for_all_queues
   edits:
-    - file: broker/pop/src/table.rs
-      sound: 'self.done_ahead < MOST_DONE_AHEAD_IN_ALL.get()'
+    - sound: self.done_ahead < MAX_DONE_AHEAD_TOTAL.get()
       faulty: 'true'
 
 - name: BusyJavaMastersPopsAreDropped
   what: the newest messages in flight of a busy RocketMQ master never come again
   test: waiting::pop::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
   edits:
-    - file: broker/pop/src/revive/checkpoints.rs
-      sound: 'self.dropped_from.get(&id.queue).is_none_or(|it| id.start_offset < *it)'
+    - sound: self.dropped_from.get(&id.queue).is_none_or(|from| id.start_offset < *from)
       faulty: 'false'
 
 - name: LostTimerKeepsTheLog
   what: a timer that the disk has lost keeps the whole log until it is due
   test: tests::a_timer_that_the_disk_has_lost_does_not_keep_the_log
   edits:
-    - file: broker/timers/src/wheel/advance.rs
-      sound: 'matches!(broker.queues.get(TIMER_TOPIC, 0).local_record(ranked.1, entry), Ok(None))'
+    - sound: matches!(queue(replica).local_record(ranked.1, entry), Ok(None))
       faulty: 'false'
 
 - name: ActingSlaveMovesConsumers
@@ -360,48 +321,43 @@
   what: timers that cannot be delivered keep a full disk full, whatever the operator sets
   test: timers::timers_that_have_filled_a_disk_give_way_only_if_the_operator_accepts_their_loss
   edits:
-    - file: broker/src/disk/retention.rs
-      sound: 'free != FreeSpace::Forced'
+    - sound: 'free != FreeSpace::Forced'
       faulty: 'true'
 
 - name: StoppedGroupSkipsANewSet
   what: a stopped group is not owed what a new broker set gets meanwhile
   test: sets::a_stopped_group_is_owed_the_messages_of_a_further_set
   edits:
-    - file: broker/groups/src/new_groups.rs
-      sound: 'reads_elsewhere_since(broker, settings, group, topic)'
+    - file: broker/groups/src/owed.rs
+      sound: reads_elsewhere_since(replica, settings, group, topic)
       faulty: 'None::<i64>'
 
 - name: TimersWithOneKeyCountAsOne
   what: of two moved timers with one unique key only the first is delivered
   test: tests::copies_of_timers_that_differ_only_in_their_bodies_all_come
   edits:
-    - file: broker/timers/src/wheel/delivery.rs
-      sound: 'timer.body_crc'
+    - sound: 'timer.body_crc'
       faulty: '0'
 
 - name: OpenTransactionExpires
   what: a log file is deleted while a transaction in it is open
   test: remoting::tests::transactions::an_open_transaction_outlives_its_file
   edits:
-    - file: broker/src/disk/retention.rs
-      sound: 'waiting::first_half_position(broker)'
+    - sound: transactions::first_half_position(&broker.replica).get()
       faulty: 'Offset::MAX'
 
 - name: ProgressIsCheckedAgainstAnUncutLog
   what: a slave takes progress for bytes that it is about to cut, and skips a waiting message as master (S13)
   test: peers::sync::tests::a_slave_takes_no_progress_that_is_ahead_of_its_log
   edits:
-    - file: broker/src/peers/sync.rs
-      sound: replication.log_epoch() >= self.following.epoch
+    - sound: replication.log_epoch() >= self.following.epoch
       faulty: 'true'
 
 - name: LitePopsTakeAllMemory
   what: waiting pops of many lite topics take gigabytes
   test: waiting::pop::waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
   edits:
-    - file: broker/pop/src/waiting_pops.rs
-      sound: 'retry_topics.len() > FEW_TOPICS'
+    - sound: 'retry_topics.len() > FEW_TOPICS'
       faulty: 'false'
 
 - name: CopiesDisplaceRecalls
@@ -416,73 +372,64 @@
   what: a replica without the progress of the timers deletes those that wait
   test: remoting::tests::timers::a_slave_keeps_timers_of_whose_progress_it_knows_nothing
   edits:
-    - file: broker/timers/src/wheel/advance.rs
-      sound: 'read_to == 0'
+    - sound: 'read_to == 0'
       faulty: 'false'
 
 - name: SlaveOfJavaKeepsTimersForEver
   what: a slave of a RocketMQ master without timers never deletes the log behind an old timer
   test: peers::sync::tests::timers_do_not_keep_the_log_under_a_java_master_that_has_none
   edits:
-    - file: broker/src/peers/sync/java.rs
-      sound: polled.pending.applied() > 0
+    - sound: polled.pending.applied() > 0
       faulty: 'false'
 
 - name: RewrittenCheckPointIsDropped
   what: a popped message that a RocketMQ master could not copy to the retry topic never comes again
   test: waiting::pop::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
   edits:
-    - file: broker/pop/src/revive/checkpoints.rs
-      sound: 'finished.contains(&it.0)'
-      faulty: 'finished.iter().any(|done| done.0 == it.0.0)'
+    - sound: finished.contains(&check_point.0)
+      faulty: finished.iter().any(|done| done.0 == check_point.0.0)
 
 - name: RepeatedCommitSucceedsAtOnce
   what: a commit that no slave has is answered with success
   test: remoting::tests::transactions::a_commit_succeeds_only_when_the_slave_has_it
   edits:
-    - file: broker/transactions/src/end.rs
-      sound: 'broker.log_confirmed().await'
+    - sound: writer.log_confirmed().await
       faulty: 'Ack::Acknowledged'
 
 - name: TimersWithOtherPropertiesAreOne
   what: moved timers with one id and different user properties are delivered once
   test: waiting::timers::schedule::ended::tests::a_copy_replaces_its_own_timer_only
   edits:
-    - file: broker/timers/src/wheel/schedule/ended.rs
-      sound: '!is_added(name)'
+    - sound: '!is_added(name)'
       faulty: 'is_added(name) && name.is_empty()'
 
 - name: SwitchoverLeavesProgressBehind
   what: the successor in a planned change lacks the last offsets, and delivers delayed messages again
   test: delayed::a_switchover_repeats_no_delivery_and_keeps_the_last_offset
   edits:
-    - file: broker/queues/src/hand_over.rs
-      after: pub async fn pass_on_progress
-      sound: broker.mastership()
-      faulty: None
+    - after: pub async fn pass_on_progress
+      sound: self.replica.mastership()
+      faulty: None::<Arc<Mastership>>
 
 - name: SwitchoverLeavesPopUnanswered
   what: the successor in a planned change has a pop without an answer, so its messages stay invisible
   test: router::tests::a_planned_change_waits_for_a_pop_that_has_taken_messages
   edits:
-    - file: broker/pop/src/request/read.rs
-      sound: popped.has_messages().then_some(permit)
+    - sound: popped.has_messages().then_some(permit)
       faulty: Some(permit).filter(|_| false)
 
 - name: SlaveDeletesOpenTransaction
   what: a slave deletes the expired file of a transaction that is open on its master
   test: left_behind::a_slave_keeps_an_expired_file_while_a_transaction_in_it_is_open
   edits:
-    - file: broker/transactions/src/scan.rs
-      sound: 'broker.queues.get(TRANS_HALF_TOPIC, 0).bounds()'
-      faulty: 'broker.queues.get(TRANS_HALF_TOPIC, 0).bounds().filter(|_| broker.is_master())'
+    - sound: replica.queues.get(TRANS_HALF_TOPIC, 0).bounds()
+      faulty: replica.queues.get(TRANS_HALF_TOPIC, 0).bounds().filter(|_| replica.is_master())
 
 - name: ChecksOverflowProducer
   what: a producer drops checks, and their transactions are never decided
   test: waiting::transactions::check_window::tests::a_producer_gets_more_checks_after_an_answer_or_after_a_while
   edits:
-    - file: broker/transactions/src/check_window.rs
-      sound: 'checks.len() < WINDOW.get()'
+    - sound: 'checks.len() < WINDOW.get()'
       faulty: 'true'
 
 - name: UnansweredCheckCounts
@@ -490,40 +437,36 @@
   test: tests::no_transaction_is_given_up_while_its_producer_is_silent
   edits:
     - file: broker/transactions/src/scan.rs
-      sound: 'open.asked(due.half_offset, policy, wall_ms())'
+      sound: open.checked(due.half_offset, policy, wall_ms())
       after: 'Ok(true) =>'
-      faulty: '{ open.answered(due.half_offset); open.asked(due.half_offset, policy, wall_ms()) }'
+      faulty: '{ open.responded(due.half_offset); open.checked(due.half_offset, policy, wall_ms()) }'
 
 - name: CutDeliveryEndsTimer
   what: a master that is elected again skips a timer whose delivery it has cut
   test: waiting::timers::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
   edits:
-    - file: broker/timers/src/wheel/schedule.rs
-      sound: 'std::mem::take(&mut self.ended).only_recalls()'
+    - sound: 'std::mem::take(&mut self.ended).only_recalls()'
       faulty: 'std::mem::take(&mut self.ended)'
 
 - name: PopRetryEscapesToAnySet
   what: an acting slave sends a popped message to a set where nobody pops its topic
   test: peers::other_brokers::tests::a_popped_message_needs_a_master_with_the_topic_that_was_popped
   edits:
-    - file: broker/src/peers/other_brokers.rs
-      sound: "popped_topic(group, &message.topic)"
+    - sound: "popped_topic(group, &message.topic)"
       faulty: "None"
 
 - name: PopRetryTopicIsTakenForGroup
   what: a master that creates no groups refuses the popped messages of an acting slave
   test: acting::popped_messages_go_only_to_a_master_that_has_their_topic
   edits:
-    - file: broker/produce/src/send/pop_retry.rs
-      sound: "group_of(retry).is_some_and(is_group)"
+    - sound: "group_of(retry).is_some_and(is_group)"
       faulty: "true"
 
 - name: PopRetryOfOtherVersionIsTaken
   what: a master takes a popped message into a retry topic that its pops do not read
   test: remoting::tests::pop::a_popped_message_of_another_set_is_taken_only_where_its_group_will_find_it
   edits:
-    - file: broker/produce/src/send/pop_retry.rs
-      sound: "retry_topics(broker, group, popped).contains(retry)"
+    - sound: retry_topics(replica, group, popped).contains(retry)
       faulty: "true"
 
 - name: RereadHidesNewTimers
@@ -539,8 +482,7 @@
   what: the offsets of expired lite topics fill the table of consumer offsets
   test: remoting::tests::light_queues::the_offset_of_a_lite_topic_goes_with_its_last_message_and_reader
   edits:
-    - file: broker/src/disk/retention.rs
-      sound: expired.contains(queue)
+    - sound: expired.contains(queue)
       faulty: 'false'
 
 - name: ReceiptMovesBrokersProgress
@@ -555,62 +497,54 @@
   what: an open transaction keeps its file for ever
   test: remoting::tests::transactions::a_transaction_that_was_given_up_outlives_its_file_and_can_be_resumed
   edits:
-    - file: broker/transactions/src/open.rs
-      sound: 'now.abs_diff(it.stored) >= policy.longest_stay_ms.unsigned_abs()'
-      faulty: 'now < 0 && policy.longest_stay_ms < it.stored'
+    - sound: now.abs_diff(it.stored) >= policy.max_stay_ms.unsigned_abs()
+      faulty: now < 0 && policy.max_stay_ms < it.stored
 
 - name: GroupGetsForeignRetries
   what: a group gets the retries of another one whose retry topic has the same name
   test: remoting::tests::retry_topics::groups_whose_retry_topics_have_one_name_get_only_their_own_retries
   edits:
-    - file: broker/pop/src/message.rs
-      sound: 'owner != group'
+    - sound: 'owner != group'
       faulty: 'false'
 
 - name: PullRetriesAreLeftBehind
   what: a group that begins to pop never gets its earlier retries
   test: remoting::tests::retry_topics::a_group_that_begins_to_pop_gets_what_it_has_failed_at_while_it_pulled
   edits:
-    - file: broker/messaging/src/retry_transfer.rs
-      sound: 'subscribes(&pulled) == Some(true)'
+    - sound: 'subscribes(&pulled) == Some(true)'
       faulty: 'true'
 
 - name: PopRetriesAreLeftBehind
   what: a group that begins to pull never gets its earlier retries
   test: remoting::tests::retry_topics::a_group_that_begins_to_pull_gets_what_it_has_failed_at_while_it_popped
   edits:
-    - file: broker/messaging/src/retry_transfer.rs
-      sound: 'subscribes(topic) != Some(false)'
+    - sound: 'subscribes(topic) != Some(false)'
       faulty: 'false'
 
 - name: JavaDropsWithoutDeadLetter
   what: Java's popping consumer gets a message that it would drop
   test: remoting::tests::retry_topics::a_message_that_javas_consumer_would_drop_becomes_a_dead_letter
   edits:
-    - file: broker/pop/src/request/exhausted.rs
-      sound: '!self.request.drops_exhausted'
+    - sound: '!self.request.drops_exhausted'
       faulty: 'true'
 
 - name: SentOnKeepsItsHistory
   what: a message that is sent on keeps its old marks
   test: remoting::tests::sent_on::a_message_that_is_sent_on_is_a_new_one
   edits:
-    - file: broker/produce/src/send/given.rs
-      sound: '!pairs.names().any(is_trace)'
+    - sound: '!pairs.names().any(is_trace)'
       faulty: 'true'
 
 - name: BatchLosesItsProperties
   what: a hook's property on a batch reaches no message
   test: remoting::tests::sent_on::each_message_of_a_batch_gets_what_a_hook_has_set_on_the_batch
   edits:
-    - file: broker/produce/src/send/given.rs
-      sound: 'properties::get(own, name).is_none()'
+    - sound: 'properties::get(own, name).is_none()'
       faulty: 'name.is_empty()'
 
 - name: BroadcastLocksAreExclusive
   what: only one ordered member of a broadcasting group gets messages
   test: remoting::tests::consumers::each_member_of_a_broadcasting_group_gets_the_lock_of_a_queue
   edits:
-    - file: broker/groups/src/clients/consumers.rs
-      sound: 'data.message_model == BROADCASTING'
+    - sound: 'data.message_model == BROADCASTING'
       faulty: 'false'
