@@ -4,6 +4,7 @@ use crate::{Commit, Grown, LogOffset, Mastership, Parts, Peers, ReadLimit, Repli
 use catalog::{Catalog, Change};
 use config::Config;
 use config::counters::Metrics;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ha::Replication;
 use node::remoting::Client;
@@ -58,6 +59,7 @@ impl Standalone {
         replica.catalog.make_current();
         let standalone =
             Standalone { replica, tasks: Mutex::default(), _stops_tasks: stop.clone().drop_guard(), stop, store };
+        standalone.spawn([publish_progress(standalone.replica.clone(), standalone.stop.clone()).boxed()]);
         standalone.until("the queues are complete", || standalone.replica.has_caught_up()).await;
         standalone
     }
@@ -173,6 +175,13 @@ impl Standalone {
         };
         assert!(tokio::time::timeout(TIMEOUT, wait).await.is_ok(), "timed out until {what}");
     }
+}
+
+/// Stores the progress of each mastership. Responses to consumers wait for that.
+async fn publish_progress(replica: Arc<Replica>, stop: CancellationToken) {
+    let publish =
+        |mastership: Arc<Mastership>| async move { mastership.while_it_lasts(mastership.tables.run(|| {})).await };
+    stop.run_until_cancelled(replica.masterships().for_each(publish)).await;
 }
 
 struct NoPeers;
