@@ -28,7 +28,7 @@ pub fn kept_for_undeletion(broker: &Broker, now_ms: i64) -> Offset {
     let stays = |it: &DeletedTopic| now_ms < it.kept_until || deleted.is_pending(&it.config.topic_name);
     let kept = deleted.all().filter(|it| stays(it) && !it.ends.is_empty());
     // Until this replica has the queues back, neither offsets nor `reserve.time` keep anything.
-    let lacking = deleted.undeleted.iter().filter(|(topic, _)| broker.replica.lacks_undeleted(&settings, topic));
+    let lacking = deleted.undeleted.iter().filter(|(topic, _)| broker.queues.lacks_undeleted(&settings, topic));
     kept.map(|it| it.first_unread)
         .chain(lacking.map(|(_, mark)| mark.from))
         .fold(first_parked_position(&broker.replica).get(), Offset::min)
@@ -56,7 +56,7 @@ pub async fn finish_undeletions(broker: &Arc<Broker>) -> Result<(), DeletionErro
         let settings = broker.catalog.settings();
         let marks = settings.topics.deleted().undeleted.iter();
         let is_own = |topic: &str, is_pending: bool| {
-            (is_pending && broker.replica.is_master()) || broker.replica.lacks_undeleted(&settings, topic)
+            (is_pending && broker.replica.is_master()) || broker.queues.lacks_undeleted(&settings, topic)
         };
         marks
             .filter(|(topic, mark)| is_own(topic, mark.pending.is_some()))

@@ -97,7 +97,17 @@ impl Queues {
     pub fn ids(&self, topic: &str) -> Vec<i32> {
         let table = self.packs_for(topic);
         let packed = table.iter().flat_map(|table| table.live(topic)).flat_map(|pack| &pack.queues).map(|(id, _)| *id);
-        Vec::from_iter(packed.chain(self.store.queues_with_messages(topic)).collect::<BTreeSet<_>>())
+        let settings = self.catalog.settings();
+        let returning = settings.topics.config(topic).filter(|_| self.lacks_undeleted(&settings, topic));
+        let returning = 0..returning.map_or(0, |config| config.read_queue_nums);
+        Vec::from_iter(packed.chain(returning).chain(self.store.queues_with_messages(topic)).collect::<BTreeSet<_>>())
+    }
+
+    /// Whether this store has yet to undo a deletion of the topic. Until then any offset of its queues may have a
+    /// message, and none of them can be read.
+    pub fn lacks_undeleted(&self, settings: &Settings, topic: &str) -> bool {
+        let mark = settings.topics.deleted().undeleted.get(topic);
+        mark.is_some_and(|mark| mark.undoes(self.store.deleted_below(topic)))
     }
 
     /// The topics with messages or packs whose names begin with `prefix`.

@@ -28,6 +28,9 @@ impl Queue<'_> {
         if in_log.is_some_and(|(min, end)| min == 0 && end > 0) {
             return in_log;
         }
+        if self.lacks_undeleted() {
+            return in_log.map(|(_, end)| (0, end));
+        }
         let Some(table) = self.queues.packs_for(self.topic) else { return in_log };
         let mut packed = table.of_queue(self.topic, self.id).map(|(_, offsets)| offsets);
         let Some(first) = packed.next() else { return in_log };
@@ -77,6 +80,9 @@ impl Queue<'_> {
 
     /// The offset of the first message from `time` on. It may have to read a pack.
     pub async fn offset_by_time(self, time: i64) -> Result<i64, OperationError> {
+        if self.lacks_undeleted() {
+            return Err(OperationError::Unavailable(format!("topic {} is being undeleted; ask again", self.topic)));
+        }
         let in_log = self.local_offset_by_time(time);
         let packs = self.packs_from_time(time);
         let Some((pack, offsets)) = packs.first() else { return Ok(in_log) };
@@ -93,6 +99,9 @@ impl Queue<'_> {
 
     /// Like [`Queue::offset_by_time`], but it reads no pack, and returns the beginning of that pack instead.
     pub fn offset_not_after(self, time: i64) -> i64 {
+        if self.lacks_undeleted() {
+            return 0;
+        }
         let in_log = self.local_offset_by_time(time);
         self.packs_from_time(time).first().map_or(in_log, |(_, offsets)| offsets.start)
     }
@@ -104,6 +113,10 @@ impl Queue<'_> {
             let block = self.queues.loader.cached_block(&pack, self.id, offset);
             block.and_then(|block| store_timestamp(&block.from(offset).first()?.1)).or(Some(pack.oldest_ms))
         })
+    }
+
+    pub(crate) fn lacks_undeleted(self) -> bool {
+        self.queues.lacks_undeleted(&self.queues.catalog.settings(), self.topic)
     }
 
     pub(crate) fn pack_with(self, offset: i64) -> Option<Arc<Pack>> {

@@ -22,6 +22,8 @@ pub enum Unreadable {
     Store(#[from] StoreError),
     #[error("its pack is being read")]
     Loading,
+    #[error("its topic is being undeleted")]
+    Undeleting,
 }
 
 impl Queue<'_> {
@@ -52,6 +54,9 @@ impl Queue<'_> {
         let is_answered = (has_read_log && found.gaps.is_empty()) || found.status == GetStatus::OffsetOverflowOne;
         if is_answered && found.min_offset == 0 {
             return found;
+        }
+        if offset < found.min_offset && self.lacks_undeleted() {
+            return nothing(GetStatus::OffsetFoundNull, offset, (0, found.max_offset));
         }
         let Some(table) = queues.packs_for(topic) else { return found };
         if is_answered {
@@ -87,6 +92,9 @@ impl Queue<'_> {
             && let Some(record) = self.local_record(offset, entry)?
         {
             return Ok(Some(MessageBytes::InLog(record)));
+        }
+        if self.lacks_undeleted() {
+            return Err(Unreadable::Undeleting);
         }
         let Some(pack) = self.pack_with(offset) else { return Ok(None) };
         let Some(block) = self.queues.loader.cached_block(&pack, self.id, offset) else {

@@ -204,15 +204,10 @@ impl Replica {
     /// Refuses to read a topic while it is being brought back. A consumer would be moved past the old messages.
     pub fn check_undeleted(&self, settings: &Settings, topic: &str) -> Result<(), OperationError> {
         let Some(mark) = settings.topics.deleted().undeleted.get(topic) else { return Ok(()) };
-        match mark.pending.is_some() || self.lacks_undeleted(settings, topic) {
+        match mark.pending.is_some() || self.queues.lacks_undeleted(settings, topic) {
             true => Err(OperationError::Unavailable(format!("topic {topic} is being undeleted; ask again"))),
             false => Ok(()),
         }
-    }
-
-    /// Whether this store has yet to undo a deletion of the topic.
-    pub fn lacks_undeleted(&self, settings: &Settings, topic: &str) -> bool {
-        settings.topics.deleted().undeleted.get(topic).is_some_and(|it| it.undoes(self.store.deleted_below(topic)))
     }
 
     pub fn check_size_of_set(&self) -> Result<(), TooFewInSync> {

@@ -90,17 +90,16 @@ fn as_it_is(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
     }
     let positions = kept.iter().filter_map(|(id, offset)| queues.get(topic, *id).local_position_from(*offset));
     let end = |queue_id| Some((queue_id, queues.get(topic, queue_id).bounds()?.1));
-    let ids = holds::first_offsets(&topics.replica, topic, |queue| queue.first()).into_keys();
-    // This replica may have yet to undo the last deletion. Its queues then lack messages, which may all be unread.
+    // This replica may have yet to undo the last deletion. The next undeletion has to undo both then.
     let undeletion = settings.topics.deleted().undeleted.get(topic);
-    let lacking_from = undeletion.filter(|_| topics.replica.lacks_undeleted(&settings, topic)).map(|mark| mark.from);
+    let lacking_from = undeletion.filter(|_| queues.lacks_undeleted(&settings, topic)).map(|mark| mark.from);
     let has_timers = catalog.timers(|timers| timers.waiting.contains_key(topic));
     let modes = settings.modes.message_request_mode_map.get(topic);
     let deleted = DeletedTopic {
         config,
         modes: modes.into_iter().flat_map(|it| it.values().cloned()).collect(),
         offsets: catalog.groups_of(topic).into_iter().map(|it| (it.clone(), catalog.offsets_of(&it, topic))).collect(),
-        ends: ids.filter_map(end).collect(),
+        ends: queues.ids(topic).into_iter().filter_map(end).collect(),
         retry_topics: Vec::new(),
         from: lacking_from.unwrap_or(log.deleted_below(topic).get()),
         first_unread: lacking_from.unwrap_or(positions.fold(log.dispatched_to(), LogOffset::min).get()),

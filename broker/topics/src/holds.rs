@@ -14,7 +14,7 @@ use node::clock::wall_ms;
 use proto::body::TopicConfig;
 use proto::light_queue;
 use proto::topic::{group_of, retry_topic};
-use queues::{Queue, Replica};
+use queues::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Until when a command that is given now can be undone: wall clock in ms.
@@ -130,21 +130,9 @@ fn freed_by_attributes(
 
 /// From where on a topic's `reserve.time` keeps messages that the log alone would not.
 pub(super) fn reserved(replica: &Replica, topic: &TopicConfig) -> FirstOffsets {
-    match attributes::reserved_ms(topic) > Some(replica.log.reserved_ms()) {
-        true => first_offsets(replica, &topic.topic_name, |queue| queue.first_shown()),
-        false => FirstOffsets::new(),
-    }
-}
-
-/// `first` of each queue with messages. Any queue may have some while this replica has yet to undo a deletion.
-pub(super) fn first_offsets(replica: &Replica, topic: &str, first: impl Fn(Queue<'_>) -> i64) -> FirstOffsets {
-    let settings = replica.catalog.settings();
-    let mut offsets: FirstOffsets =
-        replica.queues.ids(topic).into_iter().map(|id| (id, first(replica.queues.get(topic, id)))).collect();
-    if let Some(config) = settings.topics.config(topic).filter(|_| replica.lacks_undeleted(&settings, topic)) {
-        offsets.extend((0..config.read_queue_nums).map(|id| (id, 0)));
-    }
-    offsets
+    let (name, is_long) = (&topic.topic_name, attributes::reserved_ms(topic) > Some(replica.log.reserved_ms()));
+    let ids = if is_long { replica.queues.ids(name) } else { Vec::new() };
+    ids.into_iter().map(|id| (id, replica.queues.get(name, id).first_shown())).collect()
 }
 
 /// With the retries of these topics. Light queues get no holds, because a group may have a million.
@@ -174,6 +162,6 @@ fn declared_topics(settings: &Settings, group: &str) -> BTreeSet<String> {
 
 fn unread(replica: &Replica, group: &str, topic: &str) -> FirstOffsets {
     let committed = replica.catalog.offsets_of(group, topic);
-    let offsets = first_offsets(replica, topic, |queue| queue.first()).into_iter();
-    offsets.map(|(id, first)| (id, committed.get(&id).map_or(first, |offset| first.max(*offset)))).collect()
+    let first = |id| committed.get(&id).map_or(0, |offset| *offset).max(replica.queues.get(topic, id).first());
+    replica.queues.ids(topic).into_iter().map(|id| (id, first(id))).collect()
 }

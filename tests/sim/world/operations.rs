@@ -249,3 +249,11 @@ fn packed_retries_come_back_with_their_topic() {
          Expire; Expire; DeadLetter Payments; Delete Orders; Consume; Delete Payments",
     );
 }
+
+#[test]
+fn a_group_that_comes_back_skips_nothing_that_its_master_has_yet_to_undelete() {
+    operations::play::<Simulated>(
+        "AddSet; Send Payments Plain B; Rewind Shipping Payments; DeleteGroup Shipping; DeadLetter Orders; \
+         Delete Payments; Undelete Payments; StopSet; Send Payments Plain A",
+    );
+}

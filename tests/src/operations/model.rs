@@ -278,7 +278,7 @@ impl Model {
     }
 
     /// Forgets the old messages that have no reason to stay. Of one that is retried, only that retry has to stay.
-    fn expire(&mut self) {
+    pub fn expire(&mut self) {
         let staying = self.with_reason();
         for life in self.lives() {
             let keeps_retries = !life.attributes.expires_unread;

@@ -367,6 +367,7 @@ impl<S: Site> Run<S> {
             let lacks = || format!("{} has not got {missing:?} of {}", group.name(), topic.name());
             missing.is_empty().then_some(()).ok_or_else(lacks)
         })?;
+        self.model.expire();
         broken.map_or(Ok(()), Err)
     }
 
