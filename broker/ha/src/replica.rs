@@ -29,6 +29,7 @@ use published::{Published, WriteGate};
 use role::{BrokerSetView, ControllerAnswer, ControllerRequest, Promise, RoleConfig, RoleMachine};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use store::StoreError;
 use sync_state_set::{CommittedSet, ProposalOutcome};
 use tokio::sync::oneshot;
@@ -337,6 +338,7 @@ impl Replica {
         for probe in self.published.slave_probes.take_unanswered() {
             self.step_master_of(env, probe.epoch, master::Input::Unanswered(probe));
         }
+        self.step_master(env, master::Input::HasPacks(self.published.has_packs.load(Ordering::Relaxed)));
         self.step_master(env, master::Input::Tick);
         self.role_inputs.push_back(role::Input::Tick);
         self.published.pending_acks.sweep();

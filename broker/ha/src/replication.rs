@@ -533,6 +533,11 @@ impl Replication {
         self.shared.has_wrong_address.store(is_wrong, Ordering::Relaxed);
     }
 
+    /// Keeps RocketMQ's brokers out of the SyncStateSet while the set has packs. With fixed roles nobody is elected.
+    pub fn report_packs(&self, has_packs: bool) {
+        self.shared.published.has_packs.store(has_packs && self.shared.config.fixed_role.is_none(), Ordering::Relaxed);
+    }
+
     /// What [`Self::report_full_disk`] has last reported.
     pub fn has_full_disk(&self) -> bool {
         self.shared.is_full.load(Ordering::Relaxed)

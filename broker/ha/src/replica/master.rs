@@ -104,6 +104,8 @@ pub enum Input {
         slave: BrokerId,
         state: MetadataState,
     },
+    /// Whether the set has packs. As master, a broker of RocketMQ's would forget them, so it is no member then.
+    HasPacks(bool),
     /// The slave has not answered this [`Output::Probe`].
     Unanswered(SlaveProbe),
     Tick,
@@ -200,6 +202,7 @@ pub struct Master {
     metadata_behind: BTreeMap<BrokerId, MetadataLag>,
     /// The members that keep answers to consumers waiting, and when that was reported.
     stalled: BTreeMap<BrokerId, Millis>,
+    has_packs: bool,
     started: Millis,
     own_end: Offset,
     /// The confirm offset. It never falls, and never passes `own_end`.
@@ -245,6 +248,7 @@ impl Master {
             synced_metadata: BTreeSet::new(),
             metadata_behind: BTreeMap::new(),
             stalled: BTreeMap::new(),
+            has_packs: false,
             started: now,
             own_end,
             confirm: confirm.min(own_end),
@@ -267,6 +271,7 @@ impl Master {
             Input::Lease { until } => self.lease.grant(until),
             Input::SuspendLease { until } => self.lease.suspend(until),
             Input::Metadata { slave, state } => self.on_metadata(now, slave, state),
+            Input::HasPacks(has_packs) => self.has_packs = has_packs,
             Input::Unanswered(probe) => self.on_unanswered(probe),
             Input::Tick => self.probe_overdue(now, out),
         }
@@ -606,6 +611,7 @@ impl Master {
     pub fn leavers(&self, now: Millis) -> BTreeMap<BrokerId, &'static str> {
         let cause = |id| match self.slaves.get(&id) {
             Some(slave) if slave.kind == SlaveKind::Learner => "is a learner",
+            Some(slave) if !self.may_lead(slave.kind) => "is RocketMQ's, and the set has packs",
             _ if !self.is_lost(now, id) && self.stalled.contains_key(&id) => "keeps answers to consumers waiting",
             _ if !self.is_lost(now, id) => "lacks topics or groups",
             Some(slave) if slave.link().is_some() && slave.suspicion.is_confirmed() => "is silent",
@@ -617,10 +623,10 @@ impl Master {
 
     fn must_leave(&self, now: Millis, id: BrokerId) -> bool {
         // A member may come back as a learner. It cannot be elected then, so it must not count as a copy.
-        let is_learner = self.slaves.get(&id).is_some_and(|slave| slave.kind == SlaveKind::Learner);
+        let cannot_lead = self.slaves.get(&id).is_some_and(|slave| !self.may_lead(slave.kind));
         // Consumers have to drain the set, even at the price of its sends. But a short delay is not worth that price.
         let stops_consumers = self.stalled.get(&id).is_some_and(|since| now >= since + METADATA_STALL_MS);
-        is_learner || stops_consumers || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
+        cannot_lead || stops_consumers || self.is_lost(now, id) || self.lacks_metadata(now, id) && self.enough_stay(now)
     }
 
     /// Whether a Baton slave makes no progress with the metadata. Its disk may refuse files, or it may not reach the
@@ -658,26 +664,25 @@ impl Master {
     }
 
     /// Whether a slave outside the set had the whole log less than `within` ago, and has all else that joining needs.
-    /// The slave may lack what has been confirmed since then.
+    /// The slave may lack what has been confirmed since then. It needs the metadata (S13), unless it is RocketMQ's and
+    /// polls that at its own pace.
     fn has_caught_up(&self, now: Millis, id: BrokerId, within: Millis) -> bool {
         let Some(slave) = self.slaves.get(&id) else { return false };
         let Connection::Copying(_, Copied { ack, caught_up_at: Some(caught_up_at), .. }) = slave.connection else {
             return false;
         };
         !self.in_sync.committed().contains(&id)
-            && self.has_metadata(id, slave.kind)
+            && self.may_lead(slave.kind)
+            && (slave.kind == SlaveKind::Java || self.synced_metadata.contains(&id))
             && ack >= self.config.epoch_start
             && now < caught_up_at + within
     }
 
-    /// Whether the slave has the metadata that a successor needs (S13). The master does not wait for RocketMQ's slaves,
-    /// which poll the metadata at their own pace.
-    fn has_metadata(&self, id: BrokerId, kind: SlaveKind) -> bool {
+    fn may_lead(&self, kind: SlaveKind) -> bool {
         match kind {
-            SlaveKind::Java => true,
-            // A learner never joins the set.
+            SlaveKind::Java => !self.has_packs,
             SlaveKind::Learner => false,
-            SlaveKind::Baton => self.synced_metadata.contains(&id),
+            SlaveKind::Baton => true,
         }
     }
 }

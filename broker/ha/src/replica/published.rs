@@ -33,6 +33,8 @@ pub struct Published {
     pub metadata_reports: Mutex<MetadataReports>,
     /// The replicas for which a change on this master waits. `None` unless this replica is the master.
     pub required_replicas: watch::Sender<Option<MaximalSet>>,
+    /// See [`crate::replica::master::Input::HasPacks`].
+    pub has_packs: AtomicBool,
     pub heartbeats: Heartbeats,
 }
 
@@ -90,6 +92,7 @@ impl Default for Published {
             slave_probes: SlaveProbes::default(),
             metadata_reports: Mutex::default(),
             required_replicas: watch::Sender::new(None),
+            has_packs: AtomicBool::new(false),
             heartbeats: Heartbeats::default(),
         }
     }

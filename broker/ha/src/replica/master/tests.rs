@@ -64,6 +64,7 @@ enum Step {
         #[arg(key, optional)]
         behind: Option<u64>,
     },
+    Packs(bool),
     /// The slave keeps answers to consumers waiting.
     Stalled(BrokerId),
     /// The slave has not answered the call that began at this time.
@@ -151,6 +152,7 @@ impl goldenscript::Runner for Stage {
                 let state = behind.map_or(MetadataState::Complete, MetadataState::Behind);
                 self.input(Input::Metadata { slave: *slave, state })?
             }
+            Step::Packs(has_packs) => self.input(Input::HasPacks(*has_packs))?,
             Step::Stalled(slave) => self.input(Input::Metadata { slave: *slave, state: MetadataState::Stalled })?,
             Step::Unanswered { slave, began } => {
                 self.input(Input::Unanswered(SlaveProbe { epoch: Epoch(5), slave: *slave, began: *began, wait: 0 }))?
