@@ -271,7 +271,7 @@ impl Pull {
         if attempt.is_unread() && !groups.replica.queues.pack_table().is_empty() {
             return Eventual::later(self.read_after_block(groups.clone()));
         }
-        let Some(end) = undispatched.filter(|_| matches!(attempt, ReadAttempt::Nothing { .. })) else {
+        let (Some(end), ReadAttempt::Nothing { .. }) = (undispatched, &attempt) else {
             return attempt.at_once().map(Eventual::Ready);
         };
         let groups = groups.clone();

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum pause between two polls at the messages in flight. The wall clock may be set meanwhile.
+/// Maximum pause between two polls of the messages in flight. The wall clock may be set meanwhile.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Time between two searches for messages in flight that will never come again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
@@ -110,7 +110,11 @@ impl Pops {
             FULL.log(|_| {
                 let largest = state.in_flight().into_iter().max_by_key(|it| it.2);
                 let advice = "let that group acknowledge, reset its offsets, or delete it with them";
-                tracing::warn!(most = ?largest, advice, "too many popped messages are not acknowledged: no group gets more");
+                tracing::warn!(
+                    most = ?largest,
+                    advice,
+                    "too many popped messages are not acknowledged: no group gets more"
+                );
             });
         }
         read

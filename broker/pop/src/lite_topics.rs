@@ -35,7 +35,7 @@ impl LiteClient {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many lite topics: a client may read {quota}, and all clients of a broker {all}", all = MAX_SUBSCRIPTIONS.get())]
+#[error("too many lite topics: a client may read {quota}, and all clients of a broker {}", MAX_SUBSCRIPTIONS.get())]
 pub struct TooManyLiteTopics {
     pub quota: usize,
 }

@@ -18,7 +18,7 @@ use catalog::{InFlight, InFlightRun, PopChange, PopProgress};
 use in_flight::InFlightMessages;
 use std::collections::BTreeMap;
 
-/// Maximum id of an attempt that is kept. Clients send a UUID.
+/// Maximum length of an attempt's id that is kept. Clients send a UUID.
 const MAX_ATTEMPT_ID_BYTES: usize = 64;
 
 /// How a pop wants the messages of a queue.

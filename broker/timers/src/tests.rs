@@ -9,7 +9,6 @@ use proto::message::Message;
 use proto::properties::{self, DELAY, REAL_QUEUE_ID, REAL_TOPIC, TIMER_DELIVER_MS, UNIQ_KEY};
 use queues::LogOffset;
 use queues::standalone::Standalone;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use tempfile::tempdir;
 
@@ -130,20 +129,6 @@ async fn copies_of_timers_that_differ_only_in_their_bodies_all_come() {
     let copy = master.broker.message(TIMER_TOPIC, &of_copy, "");
     master.broker.append(&["a", "a", "b"].map(|body| Message { body: body.into(), ..copy.clone() })).await;
     assert_eq!(master.broker.until_bodies("T", 0, 2).await, ["a", "b"]);
-}
-
-#[tokio::test]
-async fn a_timer_that_the_disk_has_lost_does_not_keep_the_log() {
-    let folder = tempdir().unwrap();
-    let master = Fixture::open(folder.path()).await;
-    master.broker.append(&[master.timer("never", wall_ms() + NEVER_MS)]).await;
-    master.until_progress(|progress| progress.read_to == 1).await;
-    let path = folder.path().join("commitlog/00000000000000000000");
-    let body = std::fs::read(&path).unwrap().windows(5).position(|bytes| bytes == b"never").expect("the timer");
-    std::fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(b"lost!", body as u64).unwrap();
-
-    master.broker.append(&Vec::from_iter((0..12).map(|number| master.timer(&number.to_string(), wall_ms())))).await;
-    master.until_progress(|progress| progress.first_open == Some(13)).await;
 }
 
 /// The queue of the second level is above that of the remaining level.

@@ -16,7 +16,7 @@ use timers::Undeliverable;
 
 /// The tag of op entries.
 const ENDED_TAG: &str = "d";
-/// Maximum name of a producer group, in bytes, as RocketMQ's clients allow it.
+/// Maximum length of a producer group's name, in bytes, as RocketMQ's clients allow it.
 const MAX_GROUP_BYTES: usize = 255;
 /// Properties that would delay a message. A half message is never delayed, and a committed one is due at once.
 const DELAYS: [&str; 4] =

@@ -304,7 +304,7 @@
 
 - name: LostTimerKeepsTheLog
   what: a timer that the disk has lost keeps the whole log until it is due
-  test: tests::a_timer_that_the_disk_has_lost_does_not_keep_the_log
+  test: remoting::tests::timers::a_timer_that_the_disk_has_lost_does_not_keep_the_log
   edits:
     - sound: matches!(queue(replica).local_record(ranked.1, entry), Ok(None))
       faulty: 'false'

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-/// Maximum text that is read as a number. No number that is meant needs more, and the time for reading it is limited.
+/// Bytes of text that are read as a number. No real number needs more, and the time for reading it is limited.
 const MAX_NUMBER_BYTES: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

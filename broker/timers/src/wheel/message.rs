@@ -7,7 +7,7 @@ use proto::topic::{RETRY_PREFIX, TIMER_TOPIC};
 use queues::own_message;
 use std::net::SocketAddr;
 
-/// Maximum unique key of a timer that can be recalled, in bytes. RocketMQ's clients make keys of 32 bytes.
+/// Maximum length of the unique key of a timer that can be recalled. RocketMQ's clients make keys of 32 bytes.
 const MAX_KEY_BYTES: usize = 512;
 /// The tag of messages that recall timers.
 const RECALL_TAG: &str = "_RECALL_TAG_";

@@ -78,7 +78,7 @@ pub(crate) struct Schedule {
     known_recalls: RankedOffset,
     /// The timers that are due next, the first one on top.
     near: BinaryHeap<Reverse<RankedOffset>>,
-    /// Timers behind this offset are only in the queue. `None` if all timers are in `near`.
+    /// Timers behind this rank are only in the queue. `None` if all timers are in `near`.
     horizon: Option<RankedOffset>,
     /// The first timer that is being delivered.
     under_way: Option<RankedOffset>,
@@ -165,7 +165,7 @@ impl Schedule {
         self.near = all.into();
     }
 
-    /// Up to this offset all scheduled timers are in `near`. `None` if all are there.
+    /// Up to this rank all scheduled timers are in `near`. `None` if all are there.
     fn complete_to(&self) -> Option<RankedOffset> {
         let read_before = (!self.again.is_empty()).then_some(self.known);
         read_before.into_iter().chain(self.horizon).min()
