@@ -10,7 +10,7 @@
 //! names its epoch, and messages of later epochs stay. A light queue needs no table, so its producers go on. Its mark
 //! also names where the log ended, and the messages behind that stay.
 //!
-//! Messages that wait for the topic stay in their system topics. When they are due ([`is_orphan`]) they are
+//! Messages that wait for the topic stay in their system topics. When they are due ([`timers::is_orphan`]) they are
 //! dropped, or [parked](crate::waiting::parked) while the deletion can be undone.
 
 use crate::Broker;

@@ -24,7 +24,8 @@ pub struct Packs {
     /// The packs that may replace this replica's log: it can read them, and neither a restart nor a failover makes it
     /// forget them.
     pub safe: ArcSwap<PackTable>,
-    /// [`Broker::promoted_ms`] when they became safe. What a slave has listed may be known to no other replica.
+    /// [`queues::Replica::promoted_ms`] when they became safe. What a slave has listed may be known to no other
+    /// replica.
     pub safe_under: Mutex<Option<i64>>,
 }
 

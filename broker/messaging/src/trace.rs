@@ -2,7 +2,7 @@
 //!
 //! Nothing is stored for this. Each copy of a message, in a system topic, a retry topic or among the dead letters, has
 //! the message's id, so the index finds them all. The tables of offsets and pops say where each group is. Only who has
-//! got a message is known nowhere else, and [`reads`] keeps that in memory.
+//! got a message is known nowhere else, and [`groups::RecentReads`] keeps that in memory.
 
 mod fate;
 mod group;

@@ -5,7 +5,8 @@
 //!    └──▶ each other replica builds its queues
 //! ```
 //! Building the queues reads the log, which may take minutes. So no replica waits for another one. Instead each refuses
-//! to read the topic until it has finished ([`Broker::check_undeleted`]), and a successor goes on from the mark.
+//! to read the topic until it has finished ([`queues::Replica::check_undeleted`]), and a successor goes on from the
+//! mark.
 
 use crate::Broker;
 use crate::deletions::{DeletionError, finish_deletions};

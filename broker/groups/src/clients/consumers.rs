@@ -326,7 +326,7 @@ impl Consumers {
         older.has_double.then_some(addresses)
     }
 
-    /// Client ids of the group, as the client at the address `client_address` has to see them ([`same_id`]).
+    /// Client ids of the group, as the client at the address `client_address` has to see them (see `same_id`).
     pub fn ids(&self, client_address: &str) -> BTreeSet<String> {
         let mut by_id = BTreeMap::<&str, Vec<&Member>>::new();
         // From the newest on. An older member without a sign of life since then is a connection that was lost.
