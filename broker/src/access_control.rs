@@ -4,12 +4,11 @@
 use crate::connection_state::ConnectionState;
 use anyhow::Context;
 use arc_swap::ArcSwap;
-use auth::{Authorization, Caller, Edit, PlainAcl, PlainAclFiles, Received, Rules, Whitelist};
+use auth::{Authorization, Edit, PlainAcl, PlainAclFiles, Principal, Received, Rules, Whitelist};
 use catalog::{Catalog, Settings};
 use config::Config;
 use messaging::Broker;
 use node::atomic_file::{self, Readers};
-use node::audit::Admission;
 use node::clock::wall_ms;
 use node::listener::Login;
 use node::log_limiter::LogLimiter;
@@ -70,7 +69,7 @@ impl AccessControl {
     }
 
     /// Decides about a client's request. An `Err` is the refusal, which the log has, too.
-    pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Frame) -> Result<Admission, Frame> {
+    pub fn admit(&self, broker: &Broker, connection: &Connection, command: &Frame) -> Result<Principal, Frame> {
         let topic_at = |offset| topic_at(broker, offset);
         let has_topic = |topic: &str| broker.catalog.settings().topics.get(topic).is_some();
         let received = Received {
@@ -88,48 +87,49 @@ impl AccessControl {
     }
 
     /// The same for a gRPC call. Ask only once this replica has its set's users.
-    pub fn admit_call(&self, catalog: &Catalog, call: &auth::Call<'_>) -> Result<(), String> {
-        let by_account = |it: &Accounts| it.acl.load().admit_call(call).err().map(|it| it.to_string());
-        let by_user = |it: &Rules| it.admit_call(&catalog.settings().directory, call).err().map(|it| it.to_string());
-        let refusal = self.accounts.as_ref().and_then(by_account).or_else(|| self.rules.as_ref().and_then(by_user));
-        let Some(why) = refusal else { return Ok(()) };
-        REFUSED
-            .log(|suppressed| tracing::warn!(peer = %call.from, code = call.code, why, suppressed, "refused a client"));
-        Err(why)
+    pub fn admit_call(&self, catalog: &Catalog, call: &auth::Call<'_>) -> Result<Principal, String> {
+        self.check_call(catalog, call).inspect_err(|why| {
+            let (peer, code) = (call.from, call.code);
+            REFUSED.log(|suppressed| tracing::warn!(%peer, code, why, suppressed, "refused a client"));
+        })
     }
 
-    /// Whether the user who has signed a producer's heartbeat may write to the topic. The empty name stands for nobody.
-    pub fn may_write(&self, settings: &Settings, user: &str, topic: &str, from: IpAddr) -> bool {
-        self.accounts.as_ref().is_none_or(|it| it.acl.load().may_write(user, topic, from))
-            && self.rules.as_ref().is_none_or(|it| it.may_write(&settings.directory, user, topic, from))
+    fn check_call(&self, catalog: &Catalog, call: &auth::Call<'_>) -> Result<Principal, String> {
+        let account = match &self.accounts {
+            Some(accounts) => accounts.acl.load().admit_call(call).map_err(|why| why.to_string())?,
+            None => Principal::default(),
+        };
+        let Some(rules) = &self.rules else { return Ok(account) };
+        let user = rules.admit_call(&catalog.settings().directory, call).map_err(|why| why.to_string())?;
+        Ok(user.or(account))
     }
 
-    fn check(&self, catalog: &Catalog, received: &Received<'_>) -> Result<Admission, Frame> {
+    /// Whether the sender of a producer's heartbeat may write to the topic.
+    pub fn may_write(&self, settings: &Settings, producer: &Principal, topic: &str, from: IpAddr) -> bool {
+        self.accounts.as_ref().is_none_or(|it| it.acl.load().may_write(producer, topic, from))
+            && self.rules.as_ref().is_none_or(|it| it.may_write(&settings.directory, producer, topic, from))
+    }
+
+    fn check(&self, catalog: &Catalog, received: &Received<'_>) -> Result<Principal, Frame> {
         let code = received.command.code;
-        let mut admission = Admission::Unsigned;
+        let mut principal = Principal::default();
         if let Some(accounts) = &self.accounts {
             // The code and the beginning are those of RocketMQ 4.
             let answer = |why| format!("org.apache.rocketmq.acl.common.AclException: {why}");
-            let acl = accounts.acl.load();
-            acl.admit(received).map_err(|why| Frame::error(response::SYSTEM_ERROR, answer(why)))?;
-            // Only the audit log needs this, so sends do not pay for a second check.
-            if proto::audit::action(received.command).is_some() && acl.is_signed(received.command) {
-                admission = Admission::Signed;
-            }
+            let admitted = accounts.acl.load().admit(received);
+            principal = admitted.map_err(|why| Frame::error(response::SYSTEM_ERROR, answer(why)))?;
         }
-        let Some(rules) = &self.rules else { return Ok(admission) };
+        let Some(rules) = &self.rules else { return Ok(principal) };
         if !catalog.is_current() {
             let why = "service not available now: this replica does not have its set's users yet";
             return Err(Frame::error(response::SERVICE_NOT_AVAILABLE, why));
         }
-        match rules.admit(&catalog.settings().directory, received) {
-            Ok(Caller::User(user)) => {
-                tracing::debug!(user = user.name, code, from = %received.from, "admitted");
-                Ok(Admission::Signed)
-            }
-            Ok(Caller::Anybody) => Ok(admission),
-            Err(why) => Err(Frame::error(response::NO_PERMISSION, why.to_string())),
+        let user = rules.admit(&catalog.settings().directory, received);
+        let user = user.map_err(|why| Frame::error(response::NO_PERMISSION, why.to_string()))?;
+        if user.is_user() {
+            tracing::debug!(user = user.name(), code, from = %received.from, "admitted");
         }
+        Ok(user.or(principal))
     }
 }
 

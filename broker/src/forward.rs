@@ -25,6 +25,7 @@ use crate::connection_state::ConnectionState;
 use crate::remoting::quirks::{refused_query, waiting_pop};
 use crate::server::Server;
 use crate::wire::{self, Handled, answered, headers, later, refuse, with_send_fields};
+use auth::Principal;
 use config::error::OperationError;
 use forwarding::ForwardRefusal;
 use forwarding::remoting::Relayed;
@@ -95,6 +96,8 @@ pub struct ClientRequest {
     /// Set if a relay has passed the request on; `None` if a client sent it.
     pub forward_header: Option<ForwardHeader>,
     pub place: Place,
+    /// Kept only for the handlers that take it.
+    pub principal: Option<Box<Principal>>,
     /// When this process read it.
     pub read_at: Millis,
     forwarding: Forwarding,
@@ -121,6 +124,7 @@ impl ClientRequest {
             frame,
             forward_header,
             place,
+            principal: None,
             read_at: monotonic_ms(),
             forwarding,
             execute,

@@ -40,10 +40,10 @@ pub(crate) mod work;
 use crate::router;
 use crate::server::Server;
 use crate::wire::Handled;
+use auth::{Principal, audit};
 use forwarding::refused_query::Asker;
 use futures_util::FutureExt;
 use node::access::Access;
-use node::audit::{self, Admission};
 use node::remoting::{Connection, Handler, PipelineReply, Reply};
 use proto::code::{request, response};
 use proto::remoting::Frame;
@@ -62,7 +62,7 @@ pub struct Rpc {
 impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, command: Frame) -> Reply {
         if command.code == request::BATON_CHANGE_SECRET {
-            return self.access.change_secret(connection, command);
+            return audit::change_secret(&self.access, connection, command);
         }
         let (row, began) = (requests::of(command.code), Instant::now());
         let (ignores_errors, asker) = (ignored_error::is_sender_of(&command), Asker::of(&command));
@@ -166,21 +166,22 @@ impl Rpc {
         }
     }
 
-    fn answer(&self, connection: &Arc<Connection>, command: Frame, admission: Result<Admission, Frame>) -> Reply {
-        let route = |command| self.route(connection, command).unwrap_or_else(Reply::Now);
+    fn answer(&self, connection: &Arc<Connection>, command: Frame, admission: Result<Principal, Frame>) -> Reply {
         match admission {
-            Ok(admission) => audit::logged(connection, command, admission, route),
-            Err(answer) => audit::logged(connection, command, Admission::Refused, |_| Reply::Now(answer)),
+            Ok(principal) => audit::admitted(connection, command, &principal, |command| {
+                self.route(connection, &principal, command).unwrap_or_else(Reply::Now)
+            }),
+            Err(answer) => audit::refused(connection, command, |_| Reply::Now(answer)),
         }
     }
 
-    fn route(&self, connection: &Arc<Connection>, command: Frame) -> Handled {
+    fn route(&self, connection: &Arc<Connection>, principal: &Principal, command: Frame) -> Handled {
         let server = &self.server;
         if self.guards_stored_users(command.code) && router::needed_forwarding(server, connection, &command)?.is_some()
         {
             return users::forward_signed(server, command);
         }
-        router::serve(server, connection, command)
+        router::serve(server, connection, principal, command)
     }
 }
 

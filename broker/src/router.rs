@@ -8,6 +8,7 @@ use crate::remoting::users;
 use crate::remoting::work::blocking;
 use crate::server::Server;
 use crate::wire::{BROKER_SET, Handled, refuse, send};
+use auth::Principal;
 use futures_util::FutureExt;
 use node::remoting::{Connection, PipelineReply, Reply};
 use produce::PerSend;
@@ -16,7 +17,7 @@ use proto::remoting::Frame;
 use std::sync::Arc;
 
 /// Executes a request here, or holds it for the master.
-pub fn serve(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -> Handled {
+pub fn serve(server: &Arc<Server>, connection: &Arc<Connection>, principal: &Principal, frame: Frame) -> Handled {
     let row = requests::of(frame.code);
     // If the set is another one, the sender's route is old, and this process has the address of that set's replica.
     if let Some(named) = frame.ext.get(BROKER_SET).filter(|_| row.has_offsets) {
@@ -24,10 +25,12 @@ pub fn serve(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -
     }
     ConnectionState::of(connection).doubt.check(frame.code)?;
     let Some(forwarding) = needed_forwarding(server, connection, &frame)? else {
-        return execute(server, connection, frame);
+        return execute(server, connection, principal, frame);
     };
-    users::check_forwarded(&server.broker, &frame)?;
-    Ok(forward::hold(server, ClientRequest::new(connection, frame, forwarding, execute_held)?))
+    users::check_forwarded(&server.broker, principal, &frame)?;
+    let mut request = ClientRequest::new(connection, frame, forwarding, execute_held)?;
+    request.principal = matches!(row.handler, Handler::WithPrincipal(_)).then(|| Box::new(principal.clone()));
+    Ok(forward::hold(server, request))
 }
 
 /// Serves as many of the first `most` sends as this replica can append together now, and takes them out of `frames`.
@@ -65,7 +68,7 @@ pub fn is_local(server: &Server, connection: &Connection, code: i32) -> bool {
 }
 
 /// Executes a request on this replica, in any role.
-fn execute(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -> Handled {
+fn execute(server: &Arc<Server>, connection: &Arc<Connection>, principal: &Principal, frame: Frame) -> Handled {
     let (broker, row) = (&server.broker, requests::of(frame.code));
     if !matches!(row.handler, Handler::Send) && frame.code != request::END_TRANSACTION {
         broker.store.dispatch_if_paused();
@@ -76,6 +79,7 @@ fn execute(server: &Arc<Server>, connection: &Arc<Connection>, frame: Frame) -> 
         Handler::Blocking(kind, handle) => blocking(broker, kind, connection, move |broker| handle(broker, &frame)),
         Handler::Later(handle) => handle(broker, &frame),
         Handler::Connected(handle) => handle(server, connection, frame),
+        Handler::WithPrincipal(handle) => handle(server, connection, principal, frame),
         Handler::Repeatable(handle) => {
             let forwarding = row.forwarding.unwrap_or(Forwarding::PLAIN);
             handle(server, ClientRequest::new(connection, frame, forwarding, execute_held)?)
@@ -91,7 +95,11 @@ fn execute_held(server: &Arc<Server>, request: ClientRequest) -> Reply {
             server.broker.store.dispatch_if_paused();
             handle(server, request)
         }
-        _ => execute(server, &request.place.connection, request.frame),
+        Handler::WithPrincipal(_) => {
+            let principal = request.principal.expect("`serve` has kept it");
+            execute(server, &request.place.connection, &principal, request.frame)
+        }
+        _ => execute(server, &request.place.connection, &Principal::default(), request.frame),
     };
     handled.unwrap_or_else(Reply::Now)
 }

@@ -13,6 +13,7 @@ use crate::peers::long_answers::LongAnswers;
 use crate::peers::other_brokers::OtherBrokers;
 use crate::peers::topology::Topology;
 use crate::wire::BROKER_SET;
+use auth::Principal;
 use catalog::Settings;
 use config::counters::Metrics;
 use groups::clients::{self, ConnectionId, Consumers, Rebalances};
@@ -95,10 +96,10 @@ impl Links {
 }
 
 impl transactions::Producers for Links {
-    fn may_write(&self, settings: &Settings, connection: ConnectionId, user: &str, topic: &str) -> bool {
+    fn may_write(&self, settings: &Settings, connection: ConnectionId, producer: &Principal, topic: &str) -> bool {
         let Some(connection) = self.open.lock().get(&connection).cloned() else { return false };
         // A replica that announces a gRPC client checks that one's user itself.
-        connection.is_trusted() || self.access_control.may_write(settings, user, topic, connection.source.ip())
+        connection.is_trusted() || self.access_control.may_write(settings, producer, topic, connection.source.ip())
     }
 
     fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool {

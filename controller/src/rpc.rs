@@ -27,8 +27,8 @@ use crate::monitor::task::MonitorHandle;
 use crate::raft::{Raft, RaftError};
 use crate::replicas::{Outcome, Refusal};
 use arc_swap::ArcSwap;
+use auth::audit;
 use node::access::Secret;
-use node::audit::{self, Admission};
 use node::fair_semaphore::FairSemaphore;
 use node::listener::{Gate, Login};
 use node::remoting::{Connection, Handler, Limits, Reply};
@@ -84,13 +84,13 @@ impl Handler for Rpc {
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         let (access, began) = (&self.0.access, Instant::now());
         if request.code == request::BATON_CHANGE_SECRET {
-            return access.secret.change_secret(connection, request);
+            return audit::change_secret(&access.secret, connection, request);
         }
-        match access.answer(connection, &request) {
-            Some(answer) => audit::logged(connection, request, Admission::Refused, |it| {
+        match access.admit(connection, &request) {
+            Err(answer) => audit::refused(connection, request, |it| {
                 count_answer(self.0.metrics.clone(), it.code, began, Reply::Now(answer))
             }),
-            None => audit::logged(connection, request, access.admission(), |it| self.execute(connection, it, began)),
+            Ok(principal) => audit::admitted(connection, request, &principal, |it| self.execute(connection, it, began)),
         }
     }
 

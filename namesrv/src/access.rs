@@ -7,9 +7,8 @@
 use crate::on_demand;
 use crate::registry::Registry;
 use crate::users::{Scope, Users};
-use auth::only_reads;
+use auth::{Principal, audit, only_reads};
 use node::access::Access;
-use node::audit::{self, Admission};
 use node::remoting::{Client, Connection, Handler, Reply};
 use proto::code::request::*;
 use proto::code::response;
@@ -33,12 +32,13 @@ pub(crate) struct Guard {
 impl Handler for Guard {
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         if request.code == BATON_CHANGE_SECRET {
-            return self.access.change_secret(connection, request);
+            return audit::change_secret(&self.access, connection, request);
         }
-        let admission = if self.access.is_open() { Admission::Unsigned } else { Admission::Signed };
         match self.admit(connection, &request) {
-            Ok(scope) => audit::logged(connection, request, admission, |it| self.execute(connection, it, scope)),
-            Err(answer) => audit::logged(connection, request, Admission::Refused, |_| Reply::Now(answer)),
+            Ok((principal, scope)) => {
+                audit::admitted(connection, request, &principal, |it| self.execute(connection, it, scope))
+            }
+            Err(answer) => audit::refused(connection, request, |_| Reply::Now(answer)),
         }
     }
 
@@ -49,44 +49,46 @@ impl Handler for Guard {
 
 impl Guard {
     /// An `Err` is the answer to a request that is refused, or that asks for a challenge.
-    fn admit(&self, connection: &Connection, request: &Frame) -> Result<Scope, Frame> {
-        let refusal = match &self.users {
+    fn admit(&self, connection: &Connection, request: &Frame) -> Result<(Principal, Scope), Frame> {
+        let admitted = match &self.users {
             Some(_) if request.code == BATON_CHALLENGE && !self.access.knows(request) => {
                 let why = "this access key is not the brokers': sign each request as RocketMQ's clients do";
-                Some(Frame::error(response::NO_PERMISSION, why))
+                Err(Frame::error(response::NO_PERMISSION, why))
             }
-            _ if request.code == BATON_CHALLENGE => self.access.challenge(connection, request),
+            _ if request.code == BATON_CHALLENGE => {
+                Err(self.access.challenge(connection, request).expect("the request asks for one"))
+            }
             Some(users) if only_reads(request.code) || is_for_super_users(request.code) => {
                 return self.admit_user(users, connection, request);
             }
             None if request.ext.contains_key(FOR_STRANGER) => {
                 let why = "a proxy's client on another host needs a user: give the nameservers \
                            `authenticationEnabled=true`, or add the client's network to the proxy's `trustedNetworks`";
-                Some(Frame::error(response::NO_PERMISSION, why))
+                Err(Frame::error(response::NO_PERMISSION, why))
             }
-            None if only_reads(request.code) => self.access.refuse_stranger(connection, request),
-            _ => self.access.refuse(connection, request),
+            None if only_reads(request.code) => Principal::by_address(&self.access, connection, request),
+            _ => Principal::by_secret(&self.access, connection, request),
         };
-        refusal.map_or(Ok(Scope::Everywhere), Err)
+        Ok((admitted?, Scope::Everywhere))
     }
 
-    fn admit_user(&self, users: &Users, connection: &Connection, request: &Frame) -> Result<Scope, Frame> {
-        if self.access.has_signed(connection, request) {
-            return Ok(Scope::Everywhere);
+    fn admit_user(&self, users: &Users, connection: &Connection, request: &Frame) -> Result<(Principal, Scope), Frame> {
+        if let Some(principal) = Principal::by_session(&self.access, connection, request) {
+            return Ok((principal, Scope::Everywhere));
         }
         // This peer has a wrong shared secret. It names no user, so the users' refusal would mislead.
         if self.access.has_asked_for_challenge(connection)
-            && !request.ext.contains_key(proto::acl::ACCESS_KEY)
+            && Principal::unauthenticated(request).name().is_none()
             && let Some(refusal) = self.access.refuse(connection, request)
         {
             return Err(refusal);
         }
         check_size(request)?;
         if only_reads(request.code) {
-            return users.admit_reader(connection, request).map(|()| Scope::Everywhere);
+            return users.admit_reader(connection, request).map(|principal| (principal, Scope::Everywhere));
         }
-        let scope = users.admit_super_user(connection, request, self.named_cluster(request).as_deref())?;
-        cut(request).map_or(Ok(scope), Err)
+        let admitted = users.admit_super_user(connection, request, self.named_cluster(request).as_deref())?;
+        cut(request).map_or(Ok(admitted), Err)
     }
 
     /// The cluster that a change names, by itself or by one of its broker sets.

@@ -6,7 +6,7 @@
 use crate::config::Rights;
 use crate::registry::Registry;
 use arc_swap::ArcSwap;
-use auth::{Authorization, Caller, Directory, Received, Refusal, Rules, User, UserType, Whitelist};
+use auth::{Authorization, Directory, Principal, Received, Refusal, Rules, User, UserType, Whitelist};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use node::access::Secret;
@@ -79,12 +79,17 @@ impl Users {
     }
 
     /// Admits a question that a user with the necessary rights has signed. An `Err` is the refusal.
-    pub(crate) fn admit_reader(&self, connection: &Connection, command: &Frame) -> Result<(), Frame> {
+    pub(crate) fn admit_reader(&self, connection: &Connection, command: &Frame) -> Result<Principal, Frame> {
         let received = Received::without_store(command, connection.source.ip());
-        let Err(mut why) = self.reading.admit(&self.own, &received) else { return Ok(()) };
+        let mut why = match self.reading.admit(&self.own, &received) {
+            Ok(principal) => return Ok(principal),
+            Err(why) => why,
+        };
         for (_, _, directory) in self.sets.load().iter() {
-            let Err(here) = self.reading.admit(directory, &received) else { return Ok(()) };
-            why = closer(why, here);
+            match self.reading.admit(directory, &received) {
+                Ok(principal) => return Ok(principal),
+                Err(here) => why = closer(why, here),
+            }
         }
         Err(self.refuse(connection, command, &why))
     }
@@ -95,26 +100,32 @@ impl Users {
         connection: &Connection,
         command: &Frame,
         named: Option<&str>,
-    ) -> Result<Scope, Frame> {
+    ) -> Result<(Principal, Scope), Frame> {
         let from = connection.source.ip();
         let (rules, received) = (Rules::default(), Received::without_store(command, from));
-        let Err(mut why) = rules.admit(&self.own, &received) else { return Ok(Scope::Everywhere) };
-        let mut clusters = BTreeSet::new();
+        let mut why = match rules.admit(&self.own, &received) {
+            Ok(principal) => return Ok((principal, Scope::Everywhere)),
+            Err(why) => why,
+        };
+        let (mut admitted, mut clusters) = (None, BTreeSet::new());
         for (cluster, _, directory) in self.sets.load().iter().filter(|it| it.1 == Source::Master) {
+            let is_super =
+                |principal: &Principal| principal.user_in(directory).is_some_and(|user| user.kind == UserType::Super);
             match rules.admit(directory, &received) {
-                Ok(Caller::User(user)) if user.kind == UserType::Super && named.is_none_or(|it| it == cluster) => {
+                Ok(principal) if is_super(&principal) && named.is_none_or(|it| it == cluster) => {
                     clusters.insert(cluster.clone());
+                    admitted = Some(principal);
                 }
-                Ok(Caller::User(user)) => {
+                Ok(principal) => {
+                    let user = principal.name().unwrap_or_default().to_owned();
                     let resource = format!("Cluster:{}", proto::printable(named.unwrap_or("*")));
                     let needs = "this needs a super user of that cluster";
-                    why = Refusal::NoPermission { user: user.name.clone(), resource, from, why: needs };
+                    why = Refusal::NoPermission { user, resource, from, why: needs };
                 }
-                Ok(Caller::Anybody) => {}
                 Err(here) => why = closer(why, here),
             }
         }
-        if clusters.is_empty() { Err(self.refuse(connection, command, &why)) } else { Ok(Scope::Clusters(clusters)) }
+        Ok((admitted.ok_or_else(|| self.refuse(connection, command, &why))?, Scope::Clusters(clusters)))
     }
 
     fn refuse(&self, connection: &Connection, command: &Frame, why: &Refusal) -> Frame {

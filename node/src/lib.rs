@@ -8,7 +8,6 @@
 //! - `grpc` serves the gRPC connections of clients within the limits of remoting.
 //! - `resolver` resolves host names, with the last answer while the name server is slow.
 //! - `access` checks signatures.
-//! - `audit` logs administrative changes, which `proto/audit` describes.
 //! - `text_file`, `properties`, `yaml` read the files that operators write.
 //! - `background_writer` writes the log on a thread of its own, so that a full pipe stops no server.
 //! - `fair_semaphore` lets peers take turns at limited work.
@@ -18,7 +17,6 @@
 
 pub mod access;
 pub mod atomic_file;
-pub mod audit;
 pub mod background_writer;
 pub mod clock;
 pub mod fair_semaphore;

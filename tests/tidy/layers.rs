@@ -7,7 +7,7 @@ use std::path::Path;
 /// A feature reaches the log only through `queues`, and cannot name the broker.
 const FEATURES: [&str; 7] = ["timers", "groups", "topics", "retries", "pop", "transactions", "produce"];
 /// What each feature may use beside its row, and each crate that puts the features together.
-const BELOW_FEATURES: [&str; 5] = ["proto", "node", "catalog", "config", "queues"];
+const BELOW_FEATURES: [&str; 6] = ["proto", "node", "auth", "catalog", "config", "queues"];
 const ABOVE_FEATURES: [&str; 2] = ["messaging", "broker"];
 
 /// The crates of this workspace that each crate may use, in its tests as well.
@@ -17,7 +17,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("node", &["proto"]),
     ("database", &[]),
     ("baton-rocksdb", &["database"]),
-    ("controller", &["proto", "node", "database", "baton-rocksdb"]),
+    ("controller", &["proto", "node", "auth", "database", "baton-rocksdb"]),
     ("namesrv", &["proto", "auth", "node"]),
     ("store", &["proto", "node"]),
     ("ha", &["proto", "node", "store"]),
@@ -35,7 +35,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("messaging", &["store", "ha"]),
     ("forwarding", &["proto", "node"]),
     ("proxy", &["proto", "node", "forwarding"]),
-    ("broker", &["auth", "store", "ha", "archive", "messaging", "forwarding"]),
+    ("broker", &["store", "ha", "archive", "messaging", "forwarding"]),
     ("client", &["proto", "node"]),
     ("admin", &["proto", "node", "auth", "client"]),
     (

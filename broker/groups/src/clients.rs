@@ -13,6 +13,7 @@ pub(crate) mod subscriptions;
 
 pub use rebalances::Rebalances;
 
+use auth::Principal;
 use consumers::Registration;
 use departed::Departed;
 use memberships::{Memberships, Side};
@@ -65,8 +66,8 @@ pub struct Client {
     pub address: Arc<str>,
     pub language: &'static str,
     pub version: i32,
-    /// The user or account that has signed the last heartbeat; empty without access control.
-    pub user: Arc<str>,
+    /// The sender of the last heartbeat.
+    pub principal: Arc<Principal>,
     /// When the last heartbeat came, on the monotonic clock.
     pub seen: Millis,
 }
@@ -324,20 +325,24 @@ impl ClientTable {
 
     /// At most `most` producers of a group with their users, from all parts of the group. `turn` tells which ones, and
     /// which comes first.
-    pub fn some_producers(&self, group: &str, most: usize, turn: usize) -> Vec<(ConnectionId, Arc<str>)> {
+    pub fn some_producers(&self, group: &str, most: usize, turn: usize) -> Vec<(ConnectionId, Arc<Principal>)> {
         let Some(members) = self.producers.get(group) else { return Vec::new() };
         let step = members.len().div_ceil(most).max(1);
         let some = members.iter().skip(turn % step).step_by(step);
-        let mut some: Vec<_> = some.map(|(connection, client)| (*connection, client.user.clone())).collect();
+        let mut some: Vec<_> = some.map(|(connection, client)| (*connection, client.principal.clone())).collect();
         let first = (turn / step).checked_rem(some.len()).unwrap_or(0);
         some.rotate_left(first);
         some
     }
 
     /// The newest producer of each user in a group.
-    pub fn producer_of_each_user(&self, group: &str) -> Vec<(ConnectionId, Arc<str>)> {
+    pub fn producer_of_each_user(&self, group: &str) -> Vec<(ConnectionId, Arc<Principal>)> {
         let (members, mut users) = (self.producers.get(group).into_iter().flatten(), BTreeSet::new());
-        members.rev().filter(|it| users.insert(&it.1.user)).map(|(id, client)| (*id, client.user.clone())).collect()
+        members
+            .rev()
+            .filter(|it| users.insert(it.1.principal.name()))
+            .map(|(id, client)| (*id, client.principal.clone()))
+            .collect()
     }
 
     /// The connections of a client, whatever groups it is in. There may be several, as its id need not be unique and an

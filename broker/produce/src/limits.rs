@@ -5,6 +5,7 @@ pub(crate) mod owed;
 pub(crate) mod rates;
 
 use crate::Sends;
+use auth::Principal;
 use catalog::attributes::Limits;
 use config::disk_space::human;
 use config::error::OperationError;
@@ -80,10 +81,11 @@ impl Sends {
     /// hold for this replica, because only the first one that a send reaches knows its user.
     pub fn check_user_limits(
         &self,
-        user: &str,
+        principal: &Principal,
         attempt: Attempt,
         send: impl FnOnce() -> [usize; 2],
     ) -> Result<(), OperationError> {
+        let Some(user) = principal.name() else { return Ok(()) };
         let rates = self.replica.catalog.settings().directory.user(user).map(|it| it.rates);
         let Some(rates) = rates.filter(|it| *it != [None; 2]) else { return Ok(()) };
         let send = send();

@@ -5,7 +5,7 @@ use super::sdk::{Abilities, Sdk};
 use super::session::{Caller, Session};
 use super::sessions::Sessions;
 use crate::wire::no_namespaces;
-use auth::Check;
+use auth::{Check, Principal};
 use axum::http::HeaderMap;
 use groups::clients::LONGEST_ID;
 use node::grpc::Peer;
@@ -87,14 +87,19 @@ impl Arrival {
                 () = server.forward.until_master_is_unreachable(), if needs_no_tables => {}
             }
         }
-        let mut user = String::new();
+        let mut principal = Principal::default();
         if server.access_control.is_on() {
             let signature = Signature::parse(header(AUTHORIZATION), header(DATE_TIME));
             let call = auth::Call { code, signature: &signature, from: self.peer().source.ip(), checks };
-            server.access_control.admit_call(&broker.catalog, &call).map_err(|why| Code::Unauthorized.because(why))?;
-            user = signature.user;
+            let admitted = server.access_control.admit_call(&broker.catalog, &call);
+            principal = admitted.map_err(|why| Code::Unauthorized.because(why))?;
         }
-        self.sessions.called(&Caller { id, user: &user, language: &|| language(header(LANGUAGE)), peer: &self.peer })
+        self.sessions.called(&Caller {
+            id,
+            principal: &principal,
+            language: &|| language(header(LANGUAGE)),
+            peer: &self.peer,
+        })
     }
 
     pub async fn admit_consumer(&self, code: i32, topic: &str, group: &str) -> Result<Arc<Session>, Status> {

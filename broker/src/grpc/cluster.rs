@@ -8,6 +8,7 @@ use crate::peers::topology::{BrokerSet, NoSets, Sets};
 use crate::server::Server;
 use crate::wire::BROKER_SET;
 use crate::{forward, router};
+use auth::Principal;
 use catalog::attributes::{Attributes, is_fifo_type};
 use ha::Role;
 use messaging::Broker;
@@ -128,13 +129,19 @@ impl Cluster {
         }
         let frame = operation.encode().with_ext(BROKER_SET, target.set);
         O::decode(match target.set == self.own_set() {
-            true => self.ask_own_set(connection, frame).await,
+            // The call was admitted, and no handler of an operation asks for whom.
+            true => self.ask_own_set(connection, &Principal::default(), frame).await,
             false => Box::pin(self.ask_other_set(target, frame)).await?,
         })
     }
 
-    pub fn ask_own_set(&self, connection: &Arc<Connection>, frame: Frame) -> impl Future<Output = Frame> {
-        crate::wire::answered(router::serve(&self.server, connection, frame).unwrap_or_else(Reply::Now))
+    pub fn ask_own_set(
+        &self,
+        connection: &Arc<Connection>,
+        principal: &Principal,
+        frame: Frame,
+    ) -> impl Future<Output = Frame> + use<> {
+        crate::wire::answered(router::serve(&self.server, connection, principal, frame).unwrap_or_else(Reply::Now))
     }
 
     async fn ask_other_set(&self, target: Target<'_>, frame: Frame) -> Result<Frame, Status> {

@@ -8,7 +8,6 @@ use super::session::Session;
 use futures_util::future::join_all;
 use ha::Role;
 use node::remoting::ClientConnection;
-use proto::acl::ACCESS_KEY;
 use proto::body::{ConsumerData, HeartbeatData, ProducerData};
 use proto::code::request;
 use proto::forward::ForwardHeader;
@@ -66,7 +65,7 @@ impl Announced {
         }
         let frame = Frame { language: session.language, ..Frame::request(request::HEART_BEAT) };
         let mut frame = frame.with_body(proto::json::to_vec(&data));
-        cluster.ask_own_set(&session.connection, frame.clone().with_ext(ACCESS_KEY, &session.user)).await;
+        cluster.ask_own_set(&session.connection, &session.principal(), frame.clone()).await;
 
         let role = cluster.broker().role.borrow().clone();
         ForwardHeader { by: role.broker_id, born_host: session.connection.peer, epoch: role.master_epoch }

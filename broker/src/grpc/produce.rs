@@ -52,7 +52,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     cluster
         .broker()
         .sends
-        .check_user_limits(&session.user, attempt, || [request.messages.len(), arrived])
+        .check_user_limits(&session.principal(), attempt, || [request.messages.len(), arrived])
         .map_err(status::of_error)?;
     let topic_type = cluster.topic_type(topic, &sets).await?;
     let mut messages = checked(&cluster.broker().replica.live(), topic, topic_type, request.messages)?;

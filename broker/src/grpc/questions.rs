@@ -84,7 +84,7 @@ fn command(session: &Session, stream: &Stream, request: &Frame) -> Option<Teleme
 /// A check shows the message. A master in another process leaves it to this one to know the client's user.
 fn may_write(session: &Session, stream: &Stream, topic: &str) -> bool {
     let server = session.cluster.server();
-    server.access_control.may_write(&server.broker.catalog.settings(), &session.user, topic, stream.source)
+    server.access_control.may_write(&server.broker.catalog.settings(), &session.principal(), topic, stream.source)
 }
 
 /// Takes what a client has written beside its settings.

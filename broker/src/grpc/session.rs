@@ -6,6 +6,7 @@ use super::contact::{Contact, Line};
 use super::lite::known::KnownSubscription;
 use super::operation::{Operation, Settle, Settlement};
 use super::renewal::Renewals;
+use auth::Principal;
 use node::clock::monotonic_ms;
 use node::grpc::Peer;
 use node::remoting::Connection;
@@ -31,7 +32,8 @@ const MOST_EXPRESSION_BYTES: usize = 16 * 1024;
 pub struct Session {
     pub cluster: Arc<Cluster>,
     pub id: String,
-    pub user: String,
+    /// All its calls give the same name. A whitelist may admit some without a proof.
+    principal: Mutex<Principal>,
     pub language: Language,
     /// Stands for the client in the broker's tables.
     pub connection: Arc<Connection>,
@@ -52,7 +54,7 @@ pub struct Session {
 /// Who makes a call.
 pub struct Caller<'a> {
     pub id: &'a str,
-    pub user: &'a str,
+    pub principal: &'a Principal,
     pub language: &'a dyn Fn() -> Language,
     pub peer: &'a Peer,
 }
@@ -87,7 +89,7 @@ impl Session {
         let session = Session {
             cluster,
             id: caller.id.to_owned(),
-            user: caller.user.to_owned(),
+            principal: caller.principal.clone().into(),
             language: (caller.language)(),
             connection,
             roles: watch::Sender::default(),
@@ -102,6 +104,20 @@ impl Session {
         };
         session.called(caller.peer);
         (Arc::new(session), requests)
+    }
+
+    pub fn principal(&self) -> Principal {
+        self.principal.lock().clone()
+    }
+
+    /// Whether a call with this principal belongs to the session. If so, the session keeps the better proof.
+    pub fn accepts(&self, caller: &Principal) -> bool {
+        let mut own = self.principal.lock();
+        let is_same = own.name() == caller.name() && !self.ended.is_cancelled();
+        if is_same && !own.is_authenticated() {
+            own.clone_from(caller);
+        }
+        is_same
     }
 
     pub fn called(&self, peer: &Peer) {

@@ -39,7 +39,7 @@ impl Sessions {
     /// The session of a call's client, which begins if there is none.
     pub fn called(self: &Arc<Self>, caller: &Caller<'_>) -> Result<Arc<Session>, Status> {
         let mut table = self.table.lock();
-        let is_callers = |session: &&Arc<Session>| session.user == caller.user && !session.ended.is_cancelled();
+        let is_callers = |session: &&Arc<Session>| session.accepts(caller.principal);
         if let Some(session) = table.by_id.get(caller.id).and_then(|sessions| sessions.iter().find(is_callers)) {
             session.called(caller.peer);
             return Ok(session.clone());

@@ -8,10 +8,9 @@ use super::Rpc;
 use super::requests::{Handler, RequestRow};
 use crate::forward::is_repeated_send;
 use crate::wire::{no_namespaces, refuse, send, success};
-use node::audit::Admission;
+use auth::Principal;
 use node::remoting::Connection;
 use produce::Attempt;
-use proto::acl::ACCESS_KEY;
 use proto::code::{request, response};
 use proto::remoting::Frame;
 
@@ -21,7 +20,7 @@ const NAMESPACE: &str = "ns";
 impl Rpc {
     /// An `Err` is the answer to a request that is not executed. Call this in order of arrival, because signed requests
     /// are numbered.
-    pub(super) fn admit(&self, connection: &Connection, command: &Frame, row: RequestRow) -> Result<Admission, Frame> {
+    pub(super) fn admit(&self, connection: &Connection, command: &Frame, row: RequestRow) -> Result<Principal, Frame> {
         if let Some(namespace) = command.ext.get(NAMESPACE).filter(|it| !it.is_empty()) {
             return Err(refuse(response::NO_PERMISSION, no_namespaces("namespaceV2", namespace)));
         }
@@ -35,40 +34,40 @@ impl Rpc {
             return Err(challenge);
         }
         if row.is_for_replicas {
-            let refusal = match control.is_on() && self.access.is_open() {
-                true => Some(refuse(response::NO_PERMISSION, "this broker has access control, and no replicas")),
-                false => self.access.refuse(connection, command),
+            let admitted = match control.is_on() && self.access.is_open() {
+                true => Err(refuse(response::NO_PERMISSION, "this broker has access control, and no replicas")),
+                false => Principal::by_secret(&self.access, connection, command),
             };
-            return refusal.map_or(Ok(Admission::Signed), |refusal| Err(self.unproven(command, refusal)));
+            return admitted.map_err(|refusal| self.unproven(command, refusal));
         }
         if self.guards_stored_users(command.code) {
-            return self.access.refuse(connection, command).map_or(Ok(Admission::Signed), |it| Err(for_tools(it)));
+            return Principal::by_secret(&self.access, connection, command).map_err(for_tools);
         }
         if !control.is_on() {
-            return self.access.refuse_stranger(connection, command).map_or(Ok(Admission::Unsigned), Err);
+            return Principal::by_address(&self.access, connection, command);
         }
-        if self.access.has_signed(connection, command) {
-            return Ok(Admission::Signed);
+        if let Some(principal) = Principal::by_session(&self.access, connection, command) {
+            return Ok(principal);
         }
         // A hello is the proxy's own, although its link counts as the client's. It grants nothing.
         let is_hello_of_proxy = command.code == request::BATON_RELAY_HELLO && connection.is_proxied();
         if row.is_public && (!connection.is_stranger() || is_hello_of_proxy) {
-            return Ok(Admission::Unsigned);
+            return Ok(Principal::unauthenticated(command));
         }
-        let admission = control.admit(&self.server.broker, connection, command).map_err(|refusal| {
+        let principal = control.admit(&self.server.broker, connection, command).map_err(|refusal| {
             // A peer with a wrong shared secret names no user, so the users' refusal would mislead.
             let has_failed = self.access.has_asked_for_challenge(connection) && !connection.is_trusted();
             has_failed.then(|| self.access.refuse(connection, command)).flatten().unwrap_or(refusal)
         })?;
-        if let (Handler::Send, Admission::Signed, Some(user)) = (row.handler, &admission, command.ext.get(ACCESS_KEY)) {
+        if matches!(row.handler, Handler::Send) && principal.is_user() {
             let broker = &self.server.broker;
             let attempt = if is_repeated_send(command) { Attempt::Repeat } else { Attempt::First };
             broker
                 .sends
-                .check_user_limits(user, attempt, || send::size(command))
+                .check_user_limits(&principal, attempt, || send::size(command))
                 .map_err(|why| send::refused(broker, is_repeated_send(command), why))?;
         }
-        Ok(admission)
+        Ok(principal)
     }
 
     /// Whether this request needs the shared secret because it is about users, who are kept while they are off. A

@@ -6,6 +6,7 @@ mod conflicts;
 use crate::connection_state::ConnectionState;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refusal, refuse, success};
+use auth::Principal;
 use catalog::Change;
 use catalog::groups::GroupFact;
 use groups::check_expression_type;
@@ -15,7 +16,6 @@ use messaging::Broker;
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use node::remoting::{CallError, Connection, Reply};
-use proto::acl::ACCESS_KEY;
 use proto::body::{ConsumerData, GetConsumerListByGroupResponseBody, HeartbeatData, SubscriptionData};
 use proto::code::response;
 use proto::forward::ForwardHeader;
@@ -46,7 +46,12 @@ static REFUSED: LogLimiter = LogLimiter::new();
 
 /// Registers the client at once, because GET_CONSUMER_LIST_BY_GROUP may be its next request. Missing groups and retry
 /// topics are created before the answer, unless that takes longer than [`CREATION_WAIT`].
-pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, command: Frame) -> Handled {
+pub(super) fn heartbeat(
+    server: &Arc<Server>,
+    connection: &Arc<Connection>,
+    principal: &Principal,
+    command: Frame,
+) -> Handled {
     let broker = &server.broker;
     let data = body(&command).and_then(|it: HeartbeatData| check_client_id(&it.client_id).map(|()| it));
     let data = data.inspect_err(|it| log_refused(connection, &command, it.remark.as_deref().unwrap_or_default()))?;
@@ -55,7 +60,11 @@ pub(super) fn heartbeat(server: &Arc<Server>, connection: &Arc<Connection>, comm
         address: asker(connection, &command).into(),
         language: command.language.name(),
         version: command.version,
-        user: command.ext.get(ACCESS_KEY).filter(|it| it.len() <= LONGEST_ID).unwrap_or("").into(),
+        // A name that nobody has checked may have any length.
+        principal: match principal.name().is_some_and(|name| name.len() > LONGEST_ID) {
+            true => Arc::default(),
+            false => Arc::new(principal.clone()),
+        },
         seen: monotonic_ms(),
     };
     server.links.track(connection);

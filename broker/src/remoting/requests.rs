@@ -9,6 +9,7 @@ use super::{
 use crate::forward::{ClientRequest, Fallback, Forwarding};
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, consume, produce};
+use auth::Principal;
 use config::quotas::LongWork;
 use messaging::Broker;
 use node::remoting::Connection;
@@ -43,6 +44,8 @@ pub(crate) enum Handler {
     Later(fn(&Arc<Broker>, &Frame) -> Handled),
     /// Needs the connection, or more of the process than the broker.
     Connected(fn(&Arc<Server>, &Arc<Connection>, Frame) -> Handled),
+    /// Like `Connected`, and depends on who has sent the request.
+    WithPrincipal(fn(&Arc<Server>, &Arc<Connection>, &Principal, Frame) -> Handled),
     /// Keeps the request, so that the next master can repeat it.
     Repeatable(fn(&Arc<Server>, ClientRequest) -> Handled),
     /// Keeps the order of its connection, also across a change of the master.
@@ -81,7 +84,7 @@ const POP: Forwarding = Forwarding { waits_for_clients: true, is_waiting_read: t
 /// queues. Most changes by operators are not forwarded, because their tools know the master.
 pub(crate) fn of(code: i32) -> RequestRow {
     use Exemption::{Always, OnSuccess, WithMessages};
-    use Handler::{Blocking, Connected, Later, Now, Repeatable};
+    use Handler::{Blocking, Connected, Later, Now, Repeatable, WithPrincipal};
     use LongWork::{LogReads, Peeks, Queries, Statistics, Tables};
     use OnClose::{Finish, FinishOneWay};
     let send = RequestRow { on_close: FinishOneWay, exemption: Always, ..master(Handler::Send, PLAIN) };
@@ -137,7 +140,7 @@ pub(crate) fn of(code: i32) -> RequestRow {
         PEEK_MESSAGE => master(Blocking(Peeks, consume::peek), GROUP_STATE),
         POLLING_INFO => master(Now(consume::polling_info), GROUP_STATE),
 
-        HEART_BEAT => any(Connected(clients::heartbeat)).named("heart_beat"),
+        HEART_BEAT => any(WithPrincipal(clients::heartbeat)).named("heart_beat"),
         UNREGISTER_CLIENT => any(Connected(clients::unregister)),
         CHECK_CLIENT_CONFIG => any(Now(clients::check_config)),
         GET_CONSUMER_RUNNING_INFO => any(Connected(clients::running_info)),
@@ -201,9 +204,9 @@ pub(crate) fn of(code: i32) -> RequestRow {
 
         // RocketMQ's tools send these to every replica.
         AUTH_CREATE_USER | AUTH_UPDATE_USER | AUTH_DELETE_USER | AUTH_CREATE_ACL | AUTH_UPDATE_ACL
-        | AUTH_DELETE_ACL => master(Later(users::change), PLAIN),
-        AUTH_GET_USER => any(Now(users::get)),
-        AUTH_LIST_USER => any(Now(users::list)),
+        | AUTH_DELETE_ACL => master(WithPrincipal(users::change), PLAIN),
+        AUTH_GET_USER => any(WithPrincipal(users::get)),
+        AUTH_LIST_USER => any(WithPrincipal(users::list)),
         AUTH_GET_ACL => any(Now(users::get_acl)),
         AUTH_LIST_ACL => any(Now(users::list_acls)),
         UPDATE_AND_CREATE_ACL_CONFIG..=GET_BROKER_CLUSTER_ACL_CONFIG => any(Connected(accounts::handle)),

@@ -4,10 +4,10 @@ use super::work::declared;
 use crate::forward::call_master;
 use crate::server::Server;
 use crate::wire::{Handled, HandledNow, body, header, json, later, refuse, success};
-use auth::{Change, Refused, User, UserType};
+use auth::{Change, Principal, Refused, User, UserType};
 use config::Config;
 use messaging::Broker;
-use proto::acl::ACCESS_KEY;
+use node::remoting::{Connection, Reply};
 use proto::body::{AclInfo, KNOWS_OLD_PASSWORDS, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
@@ -18,20 +18,22 @@ use std::time::Duration;
 
 /// The user that has signed the request. A request without a name comes from somebody who needs none, and who may do
 /// everything. Fails if the user is gone: a slave that does not know this yet may have passed the request on.
-fn caller(broker: &Broker, command: &Frame) -> Result<Option<Arc<User>>, Frame> {
-    let Some(name) = command.ext.get(ACCESS_KEY) else { return Ok(None) };
-    match broker.catalog.settings().directory.user(name).cloned() {
+fn caller(broker: &Broker, principal: &Principal) -> Result<Option<Arc<User>>, Frame> {
+    if principal.name().is_none() {
+        return Ok(None);
+    }
+    match principal.user_in(&broker.catalog.settings().directory).cloned() {
         None if broker.config.has_users() => Err(refused(Refused::NoUser)),
         user => Ok(user),
     }
 }
 
-pub(super) fn change(broker: &Arc<Broker>, command: &Frame) -> Handled {
-    let change = requested(command)?;
+pub(super) fn change(server: &Arc<Server>, _: &Arc<Connection>, principal: &Principal, command: Frame) -> Handled {
+    let (broker, change) = (&server.broker, requested(&command)?);
     keep_initial_users(&broker.config, &change)?;
-    let command = command.clone();
+    let principal = principal.clone();
     let decide = move |broker: &Broker, settings: &catalog::Settings| {
-        settings.directory.check(&change, caller(broker, &command)?.as_deref()).map_err(refused)?;
+        settings.directory.check(&change, caller(broker, &principal)?.as_deref()).map_err(refused)?;
         check_old_password(broker, &change)?;
         check_limits(broker, &change)?;
         Ok(catalog::Change::Directory(change.clone()).into())
@@ -108,7 +110,7 @@ pub(super) fn forward_signed(server: &Server, command: Frame) -> Handled {
 
 /// Checks a change before this replica forwards it. Only super users change one another. A RocketMQ master would take
 /// the request for this replica's own, and so for a super user's.
-pub(crate) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Frame> {
+pub(crate) fn check_forwarded(broker: &Broker, principal: &Principal, command: &Frame) -> Result<(), Frame> {
     let changes_user =
         matches!(command.code, request::AUTH_CREATE_USER | request::AUTH_UPDATE_USER | request::AUTH_DELETE_USER);
     if !changes_user {
@@ -116,7 +118,7 @@ pub(crate) fn check_forwarded(broker: &Broker, command: &Frame) -> Result<(), Fr
     }
     let change = requested(command)?;
     keep_initial_users(&broker.config, &change)?;
-    match caller(broker, command)? {
+    match caller(broker, principal)? {
         Some(caller) if caller.kind != UserType::Super => {
             broker.catalog.settings().directory.check(&change, Some(&caller)).map_err(refused)
         }
@@ -198,18 +200,20 @@ fn told(config: &Config, user: &User, caller: Option<&User>) -> UserInfo {
 }
 
 /// `copyUser` takes an answer without a body for a user that does not exist.
-pub(super) fn get(broker: &Broker, command: &Frame) -> HandledNow {
-    let (name, caller) = (name_in(command)?, caller(broker, command)?);
+pub(super) fn get(server: &Arc<Server>, _: &Arc<Connection>, principal: &Principal, command: Frame) -> Handled {
+    let broker = &server.broker;
+    let (name, caller) = (name_in(&command)?, caller(broker, principal)?);
     let settings = broker.catalog.settings();
     let user = settings.directory.user(&name).map(|it| told(&broker.config, it, caller.as_deref()));
-    Ok(user.map_or_else(success, |it| json(&it)).with_ext(KNOWS_OLD_PASSWORDS, true))
+    Ok(Reply::Now(user.map_or_else(success, |it| json(&it)).with_ext(KNOWS_OLD_PASSWORDS, true)))
 }
 
-pub(super) fn list(broker: &Broker, command: &Frame) -> HandledNow {
-    let request: ListUsersRequest = header(command)?;
-    let (settings, caller) = (broker.catalog.settings(), caller(broker, command)?);
+pub(super) fn list(server: &Arc<Server>, _: &Arc<Connection>, principal: &Principal, command: Frame) -> Handled {
+    let broker = &server.broker;
+    let request: ListUsersRequest = header(&command)?;
+    let (settings, caller) = (broker.catalog.settings(), caller(broker, principal)?);
     let users = settings.directory.users(request.filter.as_deref().unwrap_or_default());
-    Ok(json(&users.map(|it| told(&broker.config, it, caller.as_deref())).collect::<Vec<_>>()))
+    Ok(Reply::Now(json(&users.map(|it| told(&broker.config, it, caller.as_deref())).collect::<Vec<_>>())))
 }
 
 pub(super) fn get_acl(broker: &Broker, command: &Frame) -> HandledNow {

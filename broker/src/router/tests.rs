@@ -59,7 +59,9 @@ impl OldMaster {
     async fn hand_over(self, connection: &Arc<Connection>, requests: Vec<Frame>, successor: &Fixture) -> Vec<Frame> {
         let mut waiting = Vec::new();
         for request in requests {
-            let mut answer = Box::pin(answered(execute(&self.server, connection, request).expect("readable")));
+            let mut answer = Box::pin(answered(
+                execute(&self.server, connection, &Principal::default(), request).expect("readable"),
+            ));
             assert_eq!(futures_util::FutureExt::now_or_never(&mut answer), None);
             waiting.push(answer);
         }
@@ -133,7 +135,8 @@ async fn the_successor_answers_what_a_replaced_master_could_not_confirm() {
 async fn a_planned_change_waits_for_a_pop_that_has_taken_messages() {
     let master = OldMaster::start().await;
     let pop = requests_of_consumers().remove(0);
-    let mut answer = Box::pin(answered(execute(&master.server, &connection(), pop).expect("readable")));
+    let mut answer =
+        Box::pin(answered(execute(&master.server, &connection(), &Principal::default(), pop).expect("readable")));
     assert_eq!(futures_util::FutureExt::now_or_never(&mut answer), None);
     // Without a set, the wait for the slaves ends at once.
     let passed_on = || futures_util::FutureExt::now_or_never(master.server.broker.pass_on_progress());

@@ -1,5 +1,6 @@
 //! How the checks of transactions reach producers. The process around the broker implements [`Producers`].
 
+use auth::Principal;
 use catalog::Settings;
 use groups::clients::ConnectionId;
 use queues::LogOffset;
@@ -7,7 +8,7 @@ use queues::LogOffset;
 /// The connections of producers that have sent a heartbeat.
 pub trait Producers: Send + Sync {
     /// Whether the connection is open, and its user may write to the topic.
-    fn may_write(&self, settings: &Settings, connection: ConnectionId, user: &str, topic: &str) -> bool;
+    fn may_write(&self, settings: &Settings, connection: ConnectionId, producer: &Principal, topic: &str) -> bool;
     /// Asks a producer about a transaction. False if it has no room for the question, or has left.
     fn ask(&self, producer: ConnectionId, question: Question, broker_set: &str) -> bool;
 }

@@ -3,8 +3,8 @@
 //! A request that changes something, or makes a replica look alive, needs one. Reading needs one only from
 //! strangers, or with `authenticationEnabled`.
 
+use auth::Principal;
 use node::access::Access;
-use node::audit::Admission;
 use node::remoting::Connection;
 use proto::code::request;
 use proto::remoting::Frame;
@@ -29,17 +29,15 @@ impl ControllerAccess {
         ControllerAccess { secret, readers }
     }
 
-    /// What is known of the sender of a change that [`ControllerAccess::answer`] has let pass.
-    pub(super) fn admission(&self) -> Admission {
-        if self.secret.is_open() { Admission::Unsigned } else { Admission::Signed }
-    }
-
-    /// The answer to a request that is refused, or that asks for a challenge. `None`: the request may be executed.
-    pub(super) fn answer(&self, connection: &Connection, request: &Frame) -> Option<Frame> {
+    /// An `Err` is the answer to a request that is refused, or that asks for a challenge.
+    pub(super) fn admit(&self, connection: &Connection, request: &Frame) -> Result<Principal, Frame> {
         if self.readers == Readers::Everybody && only_reads(request.code) {
-            return self.secret.refuse_stranger(connection, request);
+            return Principal::by_address(&self.secret, connection, request);
         }
-        self.secret.challenge(connection, request).or_else(|| self.secret.refuse(connection, request))
+        match self.secret.challenge(connection, request) {
+            Some(challenge) => Err(challenge),
+            None => Principal::by_secret(&self.secret, connection, request),
+        }
     }
 }
 
@@ -84,7 +82,7 @@ mod tests {
 
     fn refusal_by(access: &ControllerAccess, request: &Frame) -> Option<String> {
         let (connection, _pushed) = Connection::detached(([127, 0, 0, 1], 1).into());
-        access.answer(&connection, request).map(|it| format!("{} {}", it.code, it.remark.unwrap_or_default()))
+        access.admit(&connection, request).err().map(|it| format!("{} {}", it.code, it.remark.unwrap_or_default()))
     }
 
     fn refusal(request: &Frame) -> Option<String> {

@@ -11,6 +11,7 @@ pub use files::{PlainAclError, PlainAclFiles};
 
 use crate::acl::Action;
 use crate::permissions::{Call, Check, Received, permissions_of};
+use crate::principal::{Principal, Proof};
 use crate::resource::ResourceType;
 use crate::user::has_signed;
 use address::AddressPattern;
@@ -87,14 +88,20 @@ impl PlainAcl {
         self.accounts.len()
     }
 
-    pub fn admit(&self, received: &Received<'_>) -> Result<(), PlainRefusal> {
-        received.sources().try_for_each(|from| self.admit_from(from, received))
+    pub fn admit(&self, received: &Received<'_>) -> Result<Principal, PlainRefusal> {
+        let (request, mut proof) = (received.command, Proof::None);
+        received.sources().try_for_each(|from| self.admit_from(from, received, &mut proof))?;
+        // A whitelist skips the signature. Only the audit log needs it then, so sends do not pay for the check.
+        if proof == Proof::None && proto::audit::action(request).is_some() && self.is_signed(request) {
+            proof = Proof::Account;
+        }
+        Ok(Principal::of(request, proof))
     }
 
-    fn admit_from(&self, from: IpAddr, received: &Received<'_>) -> Result<(), PlainRefusal> {
+    fn admit_from(&self, from: IpAddr, received: &Received<'_>, proof: &mut Proof) -> Result<(), PlainRefusal> {
         let request = received.command;
         let name = request.ext.get(ACCESS_KEY).unwrap_or("");
-        let account = self.authenticate(request.code, name, from, |key| has_signed(key, request))?;
+        let account = self.authenticate(request.code, name, from, proof, |key| has_signed(key, request))?;
         let Some(account) = account.filter(|_| !is_trace(request)) else { return Ok(()) };
         if only_for_admins(request.code) {
             return Err(PlainRefusal::NeedsAdmin { code: request.code, access_key: name.to_owned() });
@@ -103,18 +110,21 @@ impl PlainAcl {
         checks.iter().try_for_each(|it| account.check(it, request.code, name))
     }
 
-    pub fn admit_call(&self, call: &Call<'_>) -> Result<(), PlainRefusal> {
-        let name = &call.signature.user;
-        let account = self.authenticate(call.code, name, call.from, |key| key.verify_call(call.signature))?;
-        account.map_or(Ok(()), |account| call.checks.iter().try_for_each(|it| account.check(it, call.code, name)))
+    pub fn admit_call(&self, call: &Call<'_>) -> Result<Principal, PlainRefusal> {
+        let (name, mut proof) = (&call.signature.user, Proof::None);
+        let account =
+            self.authenticate(call.code, name, call.from, &mut proof, |key| key.verify_call(call.signature))?;
+        account.map_or(Ok(()), |account| call.checks.iter().try_for_each(|it| account.check(it, call.code, name)))?;
+        Ok(Principal::new(Some(name), proof))
     }
 
-    /// The account whose permissions decide. `None` if the sender needs none.
+    /// The account whose permissions decide. `None` if the sender needs none. Sets `proof` if it checks a signature.
     fn authenticate(
         &self,
         code: i32,
         name: &str,
         from: IpAddr,
+        proof: &mut Proof,
         has_signed: impl FnOnce(&SigningKey) -> bool,
     ) -> Result<Option<&Account>, PlainRefusal> {
         // Whoever reads or writes secrets could later get in from every address.
@@ -132,24 +142,25 @@ impl PlainAcl {
         if !has_signed(&account.key) {
             return Err(PlainRefusal::Signature(name.to_owned()));
         }
+        *proof = Proof::Account;
         Ok(Some(account).filter(|it| it.kind != AccountType::Admin))
     }
 
     /// Whether the account that the request names has signed it. White lists also admit requests without a signature.
-    pub fn is_signed(&self, request: &proto::remoting::Frame) -> bool {
+    fn is_signed(&self, request: &Frame) -> bool {
         let account = request.ext.get(ACCESS_KEY).and_then(|name| self.accounts.get(name));
         account.is_some_and(|it| has_signed(&it.key, request))
     }
 
     /// See [`Rules::may_write`](crate::Rules::may_write).
-    pub fn may_write(&self, access_key: &str, topic: &str, from: IpAddr) -> bool {
-        let from = from.to_canonical();
+    pub fn may_write(&self, producer: &Principal, topic: &str, from: IpAddr) -> bool {
+        let (access_key, from) = (producer.name().unwrap_or_default(), from.to_canonical());
         let check = Check::publish(topic);
         self.open_to.iter().any(|it| it.matches(from))
             || self.accounts.get(access_key).is_some_and(|it| {
                 it.open_to.as_ref().is_some_and(|it| it.matches(from))
-                    || it.kind == AccountType::Admin
-                    || it.check(&check, SEND_MESSAGE, access_key).is_ok()
+                    || producer.is_authenticated()
+                        && (it.kind == AccountType::Admin || it.check(&check, SEND_MESSAGE, access_key).is_ok())
             })
     }
 }

@@ -3,6 +3,7 @@
 use crate::acl::Decision;
 use crate::directory::Directory;
 use crate::permissions::{Call, Check, Received, USE, permissions_of};
+use crate::principal::{Principal, Proof};
 use crate::user::{User, UserStatus, UserType};
 use proto::acl::ACCESS_KEY;
 use proto::code::request::{HEART_BEAT, SEND_MESSAGE_V2};
@@ -43,14 +44,6 @@ pub struct Authorization {
     pub cluster: String,
 }
 
-/// Who has sent a request that was admitted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Caller {
-    /// The white lists admit everybody.
-    Anybody,
-    User(Arc<User>),
-}
-
 /// Why a request is refused, in RocketMQ's words.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
@@ -69,11 +62,11 @@ pub enum Refusal {
 }
 
 impl Rules {
-    pub fn admit(&self, directory: &Directory, received: &Received<'_>) -> Result<Caller, Refusal> {
+    pub fn admit(&self, directory: &Directory, received: &Received<'_>) -> Result<Principal, Refusal> {
         let request = received.command;
-        let name = request.ext.get(ACCESS_KEY).unwrap_or("");
-        let signer = || authenticate(directory, name, |it| it.has_signed(request));
-        self.decide(request.code, signer, |user, cluster| {
+        let name = request.ext.get(ACCESS_KEY);
+        let signer = || authenticate(directory, name.unwrap_or(""), |it| it.has_signed(request));
+        self.decide(request.code, name, signer, |user, cluster| {
             let checks = permissions_of(received, cluster).map_err(|_| Refusal::Undecodable)?;
             received
                 .sources()
@@ -81,9 +74,9 @@ impl Rules {
         })
     }
 
-    pub fn admit_call(&self, directory: &Directory, call: &Call<'_>) -> Result<Caller, Refusal> {
+    pub fn admit_call(&self, directory: &Directory, call: &Call<'_>) -> Result<Principal, Refusal> {
         let signer = || authenticate(directory, &call.signature.user, |it| it.has_signed_call(call.signature));
-        self.decide(call.code, signer, |user, _| {
+        self.decide(call.code, Some(&call.signature.user), signer, |user, _| {
             call.checks.iter().try_for_each(|check| authorize(directory, user, check, call.from.to_canonical()))
         })
     }
@@ -92,27 +85,29 @@ impl Rules {
     fn decide<'a>(
         &self,
         code: i32,
+        name: Option<&str>,
         signer: impl FnOnce() -> Result<&'a Arc<User>, Refusal>,
         has_rights: impl FnOnce(&User, &str) -> Result<(), Refusal>,
-    ) -> Result<Caller, Refusal> {
+    ) -> Result<Principal, Refusal> {
         let needs_rights = self.authorization.as_ref().filter(|it| !it.open.has(code));
         if needs_rights.is_none() && self.open.has(code) {
-            return Ok(Caller::Anybody);
+            return Ok(Principal::new(name, Proof::None));
         }
         let user = signer()?;
         if let Some(Authorization { cluster, .. }) = needs_rights.filter(|_| user.kind != UserType::Super) {
             has_rights(user, cluster)?;
         }
-        Ok(Caller::User(user.clone()))
+        Ok(Principal::new(name, Proof::User))
     }
 
     /// Whether the user may write to the topic. A broker asks this before it shows a message to a producer by itself.
-    pub fn may_write(&self, directory: &Directory, user: &str, topic: &str, from: IpAddr) -> bool {
+    pub fn may_write(&self, directory: &Directory, producer: &Principal, topic: &str, from: IpAddr) -> bool {
         let needs_no_right = |code| self.authorization.as_ref().is_none_or(|it| it.open.has(code));
         if needs_no_right(HEART_BEAT) && self.open.has(HEART_BEAT) {
             return true; // Nobody has to sign, so the name says nothing.
         }
-        let Some(user) = directory.user(user).filter(|it| it.status == UserStatus::Enabled) else { return false };
+        let user = producer.user_in(directory).filter(|user| user.status == UserStatus::Enabled);
+        let (Some(user), true) = (user, producer.is_authenticated()) else { return false };
         let check = Check::publish(topic);
         needs_no_right(SEND_MESSAGE_V2)
             || user.kind == UserType::Super

@@ -2,12 +2,11 @@
 
 use super::Access;
 use super::keys::Step;
-use crate::audit::{self, Admission};
-use crate::remoting::{Connection, Reply};
+use crate::remoting::Reply;
+use anyhow::Context;
 use proto::code::{request, response};
 use proto::remoting::Frame;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// The request's body. Send it only over an encrypted connection.
 #[derive(Serialize, Deserialize)]
@@ -23,23 +22,18 @@ impl SecretChange {
 }
 
 impl Access {
-    /// Only those who have the present secret change it.
-    pub fn change_secret(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
-        let Some(secret) = self.wanted.clone().filter(|_| self.has_signed(connection, &request)) else {
-            let refusal = Frame::error(response::NO_PERMISSION, "only the present secret's signature changes it");
-            return audit::logged(connection, request, Admission::Refused, |_| Reply::Now(refusal));
-        };
-        let change = move |request: Frame| {
+    /// Makes the change. The caller has checked [`Access::has_signed`], as `auth::audit::change_secret` does.
+    pub fn change_secret(&self, request: Frame) -> Reply {
+        let secret = self.wanted.clone();
+        let change = move || {
             let SecretChange { step, secret: new } = proto::json::from_slice(&request.body)?;
-            secret.change(step, &new)
+            secret.context("this server has no secret")?.change(step, &new)
         };
-        audit::logged(connection, request, Admission::Signed, |request| {
-            Reply::Later(Box::pin(async move {
-                match crate::task::blocking(move || change(request)).await.unwrap_or_else(|error| Err(error.into())) {
-                    Ok(()) => Frame::response(response::SUCCESS),
-                    Err(why) => Frame::error(response::SYSTEM_ERROR, format!("{why:#}")),
-                }
-            }))
-        })
+        Reply::Later(Box::pin(async move {
+            match crate::task::blocking(change).await.unwrap_or_else(|error| Err(error.into())) {
+                Ok(()) => Frame::response(response::SUCCESS),
+                Err(why) => Frame::error(response::SYSTEM_ERROR, format!("{why:#}")),
+            }
+        }))
     }
 }

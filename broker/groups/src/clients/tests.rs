@@ -5,8 +5,8 @@ use crate::filter::subscription::SQL92;
 use proto::body::SubscriptionData;
 
 fn client(id: &str, seen: Millis) -> Client {
-    let user = "".into();
-    Client { id: id.into(), address: "127.0.0.1:1".into(), language: "JAVA", version: 513, user, seen }
+    let principal = Arc::default();
+    Client { id: id.into(), address: "127.0.0.1:1".into(), language: "JAVA", version: 513, principal, seen }
 }
 
 fn subscription(topic: &str, version: i64) -> SubscriptionData {
@@ -265,9 +265,13 @@ fn the_producers_of_one_user_do_not_hide_those_of_another() {
     let mut table = ClientTable::default();
     for connection in 0..1_000 {
         let user = if connection == 7 { "orders" } else { "stranger" };
-        table.register_producer("P", connection, Client { user: user.into(), ..client("a", 0) });
+        let request = proto::remoting::Frame::request(0).with_ext(proto::acl::ACCESS_KEY, user);
+        let principal = Arc::new(Principal::unauthenticated(&request));
+        table.register_producer("P", connection, Client { principal, ..client("a", 0) });
     }
-    assert_eq!(table.producer_of_each_user("P"), [(999, "stranger".into()), (7, "orders".into())]);
+    let producers = table.producer_of_each_user("P");
+    let names = Vec::from_iter(producers.iter().map(|(connection, principal)| (*connection, principal.name())));
+    assert_eq!(names, [(999, Some("stranger")), (7, Some("orders"))]);
 }
 
 #[test]

@@ -41,7 +41,7 @@ fn signed(code: i32, by: &str, fields: &[(&str, &str)]) -> Frame {
 }
 
 fn admit(acl: &PlainAcl, command: &Frame, from: &str) -> Result<(), PlainRefusal> {
-    acl.admit(&Received::without_store(command, from.parse().expect("an address")))
+    acl.admit(&Received::without_store(command, from.parse().expect("an address"))).map(drop)
 }
 
 fn folder(text: &str) -> tempfile::TempDir {

@@ -57,8 +57,8 @@ fn rules() -> Rules {
 fn answer(rules: &Rules, directory: &Directory, request: &Frame) -> String {
     let received = Received::without_store(request, [10, 0, 0, 9].into());
     match rules.admit(directory, &received) {
-        Ok(Caller::Anybody) => "anybody".to_owned(),
-        Ok(Caller::User(user)) => user.name.clone(),
+        Ok(principal) if principal.is_user() => principal.name().expect("a user has one").to_owned(),
+        Ok(_) => "anybody".to_owned(),
         Err(refusal) => refusal.to_string(),
     }
 }
@@ -131,4 +131,16 @@ fn white_lists_open_single_codes() {
     let open = Whitelist::parse("28");
     rules = Rules { authorization: Some(Authorization { open, cluster: "C".into() }), open: Whitelist::default() };
     assert_eq!(answer(&rules, &directory, &user), "u");
+}
+
+#[test]
+fn a_name_without_its_signature_gives_no_right() {
+    let (directory, from) = (acl(&["Topic:T Pub Allow"], &[]), IpAddr::from([10, 0, 0, 1]));
+    let rules = Rules { authorization: Some(Authorization::default()), open: Whitelist::default() };
+    let mut heartbeat = Frame::request(HEART_BEAT);
+    proto::acl::sign(&mut heartbeat, "root", &directory.user("root").expect("a user").password);
+    let signed = rules.admit(&directory, &Received::without_store(&heartbeat, from)).expect("admitted");
+    let claimed = Principal::unauthenticated(&heartbeat);
+    assert_eq!([&signed, &claimed].map(Principal::name), [Some("root"); 2]);
+    assert_eq!([&signed, &claimed].map(|producer| rules.may_write(&directory, producer, "T", from)), [true, false]);
 }

@@ -1,12 +1,14 @@
 //! Writes one log line for each administrative change: user, peer, action, object and outcome.
 //!
-//! Each server passes its requests through [`logged`], right after its access check. [`proto::audit`] says which of
-//! them are changes. The line has the answer's code and not its text, which may quote a secret.
+//! Each server passes its requests through [`admitted`] or [`refused`], right after its access check.
+//! [`proto::audit`] says which of them are changes. The line has the answer's code and not its text, which may quote a
+//! secret.
 
-use crate::clock::monotonic_ms;
-use crate::remoting::{Connection, Reply};
+use crate::Principal;
+use node::access::Access;
+use node::clock::monotonic_ms;
+use node::remoting::{Connection, Reply};
 use parking_lot::Mutex;
-use proto::acl::ACCESS_KEY;
 use proto::code::response;
 use proto::remoting::Frame;
 use proto::{Millis, printable};
@@ -40,7 +42,8 @@ impl Admission {
     }
 }
 
-/// Writes the line of a change that this server has asked of another one for `peer`. `code` is that of the answer.
+/// Writes the line of a change that this server has asked of another one for `peer`. The other server authenticates
+/// `user`, so this one has no principal. `code` is that of the answer.
 pub fn relayed(
     user: &str,
     peer: SocketAddr,
@@ -55,13 +58,40 @@ pub fn relayed(
 }
 
 /// Has `execute` answer the request. If that is an administrative change, its line is written with the answer.
-pub fn logged(
+pub fn admitted(
     connection: &Connection,
     request: Frame,
+    principal: &Principal,
+    execute: impl FnOnce(Frame) -> Reply,
+) -> Reply {
+    let admission = if principal.is_authenticated() { Admission::Signed } else { Admission::Unsigned };
+    logged(connection, request, principal, admission, execute)
+}
+
+/// Like [`admitted`], for a request that the access check has refused. The line has the name that its sender claims.
+pub fn refused(connection: &Connection, request: Frame, answer: impl FnOnce(Frame) -> Reply) -> Reply {
+    let principal = Principal::unauthenticated(&request);
+    logged(connection, request, &principal, Admission::Refused, answer)
+}
+
+/// Answers BATON_CHANGE_SECRET, the same at each kind of server. Only those who have the present secret change it.
+pub fn change_secret(access: &Access, connection: &Connection, request: Frame) -> Reply {
+    match Principal::by_session(access, connection, &request) {
+        Some(principal) => admitted(connection, request, &principal, |request| access.change_secret(request)),
+        None => refused(connection, request, |_| {
+            Reply::Now(Frame::error(response::NO_PERMISSION, "only the present secret's signature changes it"))
+        }),
+    }
+}
+
+fn logged(
+    connection: &Connection,
+    request: Frame,
+    principal: &Principal,
     admission: Admission,
     execute: impl FnOnce(Frame) -> Reply,
 ) -> Reply {
-    let Some(line) = Line::of(connection, &request, admission) else { return execute(request) };
+    let Some(line) = Line::of(connection, &request, principal, admission) else { return execute(request) };
     match execute(request) {
         Reply::Now(answer) => Reply::Now(line.answered(answer)),
         Reply::Later(answer) => Reply::Later(Box::pin(async move { line.answered(answer.await) })),
@@ -86,10 +116,10 @@ const LONGEST_UNSIGNED: usize = 1024;
 const LONGEST_REFUSED_BODY: usize = 4096;
 
 impl Line {
-    fn of(connection: &Connection, request: &Frame, admission: Admission) -> Option<Line> {
+    fn of(connection: &Connection, request: &Frame, principal: &Principal, admission: Admission) -> Option<Line> {
         let action = proto::audit::action(request)?;
         let suppressed = admission.take_line()?;
-        let user = match (admission, request.ext.get(ACCESS_KEY)) {
+        let user = match (admission, principal.name()) {
             (Admission::Signed | Admission::Refused, Some(name)) => printable(name),
             // A signature for the connection names nobody.
             (Admission::Signed, None) => "(shared secret)".to_owned(),
