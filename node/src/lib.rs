@@ -13,6 +13,7 @@
 //! - `fair_semaphore` lets peers take turns at limited work.
 //! - `time_slice` lets the threads that serve messages interrupt long computations, and the copying of a replica that
 //!   is far behind.
+//! - `token_bucket` limits rates.
 //! - `parent` ends a child process with its parent.
 
 pub mod access;
@@ -40,5 +41,6 @@ pub mod telemetry;
 pub mod text_file;
 pub mod time_slice;
 pub mod tls;
+pub mod token_bucket;
 pub mod unique_key;
 pub mod yaml;

@@ -8,6 +8,7 @@ use crate::Principal;
 use node::access::Access;
 use node::clock::monotonic_ms;
 use node::remoting::{Connection, Reply};
+use node::token_bucket::TokenBucket;
 use parking_lot::Mutex;
 use proto::code::response;
 use proto::remoting::Frame;
@@ -18,8 +19,7 @@ use std::net::SocketAddr;
 static UNSIGNED: Mutex<Budget> = Mutex::new(Budget::new(1000));
 /// Apart from the other one, so that refused requests do not hide changes.
 static REFUSED: Mutex<Budget> = Mutex::new(Budget::new(20));
-/// A [`Budget`] gets one line back in this time.
-const REFILL_MS: Millis = 1000;
+const LINES_PER_SECOND: u64 = 1;
 
 /// What the access check has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,27 +166,25 @@ impl Drop for Line {
     }
 }
 
-/// Allows a number of lines at once, and then one in each [`REFILL_MS`].
+/// Allows a number of lines at once, and then [`LINES_PER_SECOND`].
 struct Budget {
-    lines: Millis,
-    /// When all lines that were taken are back.
-    full_at: Millis,
+    lines: u64,
+    bucket: TokenBucket,
     suppressed: u64,
 }
 
 impl Budget {
-    const fn new(lines: Millis) -> Budget {
-        Budget { lines, full_at: 0, suppressed: 0 }
+    const fn new(lines: u64) -> Budget {
+        Budget { lines, bucket: TokenBucket::FULL, suppressed: 0 }
     }
 
     /// Returns how many lines were left out since the last one; `None` if this one is left out too.
     fn take(&mut self, now: Millis) -> Option<u64> {
-        let full_at = self.full_at.max(now) + REFILL_MS;
-        if full_at > now + self.lines * REFILL_MS {
+        self.bucket.refill(now, LINES_PER_SECOND);
+        if !self.bucket.try_take(1, self.lines) {
             self.suppressed += 1;
             return None;
         }
-        self.full_at = full_at;
         Some(std::mem::take(&mut self.suppressed))
     }
 }

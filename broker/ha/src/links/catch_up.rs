@@ -2,6 +2,7 @@
 //!
 //! Messages of producers go first. The master's loop is in `master`.
 
+use node::token_bucket::TokenBucket;
 use proto::ha::MAX_TRANSFER_BODY;
 use proto::{Millis, Offset};
 use std::collections::VecDeque;
@@ -21,10 +22,8 @@ const WINDOW_STEP: usize = 4 << 10;
 /// If a request waits longer than this for a thread, the processors are busy, or appends wait for the disk. On an idle
 /// machine it waits for some 0.1 ms.
 const LONG_WAIT: Duration = Duration::from_millis(1);
-/// Longest pause after a packet. The connection must not seem dead.
-const LONGEST_PAUSE_US: u64 = 1_000_000;
 /// A late timer makes a pause too long. The next pauses are shorter by as much, but at most by this.
-const CREDIT_US: u64 = 20_000;
+const CREDIT_MS: Millis = 20;
 
 /// The time over which a speed is measured.
 const WINDOW_MS: Millis = 5000;
@@ -39,17 +38,16 @@ pub fn packet_size(limit: u64) -> usize {
 
 /// Keeps one connection below a limit.
 #[derive(Debug, Default)]
-pub struct RateLimiter {
-    /// When the next packet is due, in microseconds.
-    due_us: u64,
-}
+pub struct RateLimiter(TokenBucket);
 
 impl RateLimiter {
     /// Returns how long to pause after a packet of this many bytes. `limit` is in bytes per second.
     pub fn pause_after(&mut self, now: Millis, bytes: usize, limit: u64) -> Millis {
-        let cost = (bytes as u64 * 1_000_000 / limit.max(1)).min(LONGEST_PAUSE_US);
-        self.due_us = self.due_us.max((now * 1000).saturating_sub(CREDIT_US)) + cost;
-        (self.due_us / 1000).saturating_sub(now)
+        let limit = limit.max(1);
+        self.0.refill(now, limit);
+        // A packet costs one second at most, because the connection must not seem dead.
+        self.0.take(limit.min(bytes as u64));
+        self.0.time_until_full(limit).saturating_sub(CREDIT_MS)
     }
 }
 

@@ -1,10 +1,8 @@
 //! Holds sends to so many messages and bytes a second. Pure.
 
+use node::token_bucket::TokenBucket;
 use proto::Millis;
 use std::collections::BTreeMap;
-
-/// What was not used is saved for this long, in ms.
-const BURST_MS: i128 = 1_000;
 
 /// Whether a relay repeats a send. One that was stored has passed the limit, and must not be refused now. So repeats
 /// may borrow a further burst, which is all that a forged mark gains.
@@ -14,29 +12,20 @@ pub enum Attempt {
     Repeat,
 }
 
-/// A send passes while anything is left, and may leave a debt. So one that is larger than the limit passes too.
-#[derive(Clone, Copy, Default)]
-struct Used {
-    /// In thousandths.
-    amount: i128,
-    at: Millis,
-}
-
-impl Used {
-    fn has_room(&mut self, now: Millis, rate: Option<u64>, attempt: Attempt) -> bool {
-        let Some(rate) = rate.map(i128::from) else {
-            self.amount = 0;
-            return true;
-        };
-        self.amount = (self.amount - rate * i128::from(now.saturating_sub(self.at))).max(0);
-        self.at = self.at.max(now);
-        self.amount < rate * BURST_MS * if attempt == Attempt::Repeat { 2 } else { 1 }
-    }
+/// A bucket holds the tokens of one second. A send passes while any is left, and may leave a debt. So one that is
+/// larger than the limit passes too.
+fn has_room(bucket: &mut TokenBucket, now: Millis, rate: Option<u64>, attempt: Attempt) -> bool {
+    let Some(rate) = rate else {
+        *bucket = TokenBucket::FULL;
+        return true;
+    };
+    bucket.refill(now, rate);
+    !bucket.is_empty(if attempt == Attempt::Repeat { rate.saturating_mul(2) } else { rate })
 }
 
 /// By the name of a topic or a user.
 #[derive(Default)]
-pub(crate) struct Rates(BTreeMap<String, [Used; 2]>);
+pub(crate) struct Rates(BTreeMap<String, [TokenBucket; 2]>);
 
 impl Rates {
     /// Counts a send, or returns the index of the rate that refuses it. Both arrays have messages, then bytes.
@@ -48,14 +37,14 @@ impl Rates {
         send: [usize; 2],
         attempt: Attempt,
     ) -> Result<(), usize> {
-        let used = match self.0.get_mut(name) {
-            Some(used) => used,
+        let buckets = match self.0.get_mut(name) {
+            Some(buckets) => buckets,
             None => self.0.entry(name.to_owned()).or_default(),
         };
-        if let Some(refusing) = (0..2).find(|at| !used[*at].has_room(now, rates[*at], attempt)) {
+        if let Some(refusing) = (0..2).find(|at| !has_room(&mut buckets[*at], now, rates[*at], attempt)) {
             return Err(refusing);
         }
-        used.iter_mut().zip(send).for_each(|(used, amount)| used.amount += 1_000 * amount as i128);
+        buckets.iter_mut().zip(send).for_each(|(bucket, amount)| bucket.take(amount as u64));
         Ok(())
     }
 
