@@ -10,7 +10,7 @@ use messaging::{Broker, LiteExpiry};
 use node::clock::monotonic_ms;
 use node::log_limiter::LogLimiter;
 use proto::light_queue::is_light;
-use proto::release::{FormatVersion, LOWEST_VERSION};
+use proto::release::{FormatVersion, NO_VERSION};
 use proto::topic::{TRACE_TOPIC, group_of, is_system_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -128,10 +128,10 @@ pub async fn replicate_progress(broker: Arc<Broker>, stop: CancellationToken) {
 /// flushes it.
 pub async fn keep_journal(broker: Arc<Broker>, stop: CancellationToken) {
     let mut format = broker.replication.format_version();
-    let mut marked = 0;
+    let mut marked = NO_VERSION;
     loop {
         let version = *format.borrow_and_update();
-        if version > marked && version >= LOWEST_VERSION && adopt_format(&broker, version).await {
+        if version > marked && adopt_format(&broker, version).await {
             marked = version;
         }
         if !broker.replica.serves_groups() {

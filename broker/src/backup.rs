@@ -127,8 +127,6 @@ struct Master {
 /// What the last successful round has uploaded.
 struct Uploaded {
     versions: Versions,
-    /// What the users are encrypted with, if the objects themselves are not.
-    users_secrets: Option<Secrets>,
     at: Instant,
 }
 
@@ -163,7 +161,7 @@ impl Master {
         let caught_up = tokio::time::timeout(self.period(), store.until_dispatched(inherited)).await;
         caught_up.ok().context("this master's log is not confirmed yet")?;
         let version = *replication.format_version().borrow();
-        let has_journal = catalog.has_journal() || version >= proto::release::LOWEST_VERSION;
+        let has_journal = catalog.has_journal() || version != proto::release::NO_VERSION;
         ensure!(has_journal, "the archive needs Baton's controllers, of this release");
         let open = open.clone();
         let bucket = node::task::blocking(move || open()).await??;
@@ -252,15 +250,16 @@ impl Master {
     async fn round(&self, uploader: &mut Uploader, last: Option<Uploaded>) -> anyhow::Result<Uploaded> {
         uploader.check_place().await?;
         let time_ms = wall_ms();
-        let users_secrets = self.keep_keys(uploader).await?;
-        // The newest point must not need a former secret for its users.
-        let last = last.filter(|last| last.users_secrets == users_secrets);
+        let was_encrypting = uploader.encrypts();
+        self.keep_keys(uploader).await?;
+        // The newest point must not stay plain once there is a secret.
+        let last = last.filter(|_| uploader.encrypts() == was_encrypting);
         let versions = Versions::of(&self.broker);
         let has_settings = last.as_ref().is_some_and(|last| last.versions.has_settings_of(&versions));
         let still_true = last.filter(|last| last.versions == versions && last.at.elapsed() < IDLE_PERIOD);
         if still_true.is_none() {
-            let (broker, secrets) = (self.broker.clone(), users_secrets.clone());
-            let snapshot = move || tables::snapshot(&broker, !has_settings, secrets.as_ref());
+            let broker = self.broker.clone();
+            let snapshot = move || tables::snapshot(&broker, !has_settings);
             let snapshot = node::task::computing(snapshot).await?;
             self.check_lasts()?;
             let archive = &self.archiving.status;
@@ -272,20 +271,18 @@ impl Master {
             }
             status.newest_ms = Some(time_ms);
         });
-        Ok(still_true.unwrap_or(Uploaded { versions, users_secrets, at: Instant::now() }))
+        Ok(still_true.unwrap_or(Uploaded { versions, at: Instant::now() }))
     }
 
-    /// Returns the secrets for the users, if the objects themselves are not encrypted.
-    async fn keep_keys(&self, uploader: &mut Uploader) -> anyhow::Result<Option<Secrets>> {
+    async fn keep_keys(&self, uploader: &mut Uploader) -> anyhow::Result<()> {
         let secrets = secrets(&self.broker.config)?;
-        let version = *self.broker.replication.format_version().borrow();
-        uploader.keep_keys(secrets.as_ref(), version).await?;
+        uploader.keep_keys(secrets.as_ref()).await?;
         if let Err(error) = uploader.delete_replaced_keys().await {
             tracing::warn!(%error, "old keys of the archive are not deleted, so a former secret may still open it");
         }
         let is_encrypted = uploader.encrypts();
         self.archiving.status.send_modify(|status| status.is_encrypted = is_encrypted);
-        Ok(secrets.filter(|_| !is_encrypted))
+        Ok(())
     }
 
     fn note_failure(&self, error: &anyhow::Error) {

@@ -150,7 +150,8 @@ struct BrokerSet {
     addresses: BTreeMap<BrokerId, String>,
     zone: Option<String>,
     enable_acting_master: bool,
-    /// Always false. A peer of format 4 reads no copy without this field.
+    /// Always false. A peer of format 5 reads no copy without this field.
+    #[serde(default)]
     has_alias: bool,
 }
 

@@ -11,22 +11,11 @@ pub type FormatVersion = u32;
 /// The oldest format that this build reads, and the newest that it can write.
 pub const OLDEST_FORMAT: FormatVersion = 1;
 pub const NEWEST_FORMAT: FormatVersion = 6;
-/// No cluster of Baton's controllers runs below this version, and no process that lacks it takes part in one.
-pub const LOWEST_VERSION: FormatVersion = 4;
-/// From this format on, `topics.json` keeps deleted topics, and each replica can undo their deletion.
-pub const UNDELETE_FORMAT: FormatVersion = 5;
-/// From this format on, a replica may leave its minimum of in-sync replicas to the controllers.
-pub const DERIVED_MINIMUM_FORMAT: FormatVersion = 5;
-/// From this format on, a master with a shared secret encrypts all objects of its archive.
-pub const ENCRYPTED_ARCHIVE_FORMAT: FormatVersion = 5;
-/// From this format on, a user may have an old password beside the present one.
-pub const OLD_PASSWORD_FORMAT: FormatVersion = 5;
-/// From this format on, the controllers keep the declaration of each cluster.
-pub const DECLARATION_FORMAT: FormatVersion = 5;
-/// From this format on, messages that have to outlive their file of the log move into packs.
-pub const PACK_FORMAT: FormatVersion = 5;
-/// From this format on, a user may have limits for its sends.
-pub const USER_LIMITS_FORMAT: FormatVersion = 5;
+/// This release's controllers serve at no lower version, and no process that lacks it takes part in a cluster. A leader
+/// of the last release may still name version 4.
+pub const LOWEST_VERSION: FormatVersion = 5;
+/// In place of a version while no controller has named one. RocketMQ's controllers never do.
+pub const NO_VERSION: FormatVersion = 0;
 /// From this format on, a deleted topic keeps its entry in the declaration, so that the cluster undoes the deletion.
 pub const DELETED_ENTRY_FORMAT: FormatVersion = 6;
 /// From this format on, a group's entry in the declaration says which layouts of FIFO topics the group has finished.
@@ -38,7 +27,7 @@ pub const RETRY_OWNER_FORMAT: FormatVersion = 6;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =
-    "programs of formats 1 to 3 cannot run beside this release: follow `From formats 1 to 3` in docs/UPGRADING.md";
+    "programs of formats 1 to 4 cannot run beside this release: follow `From formats 1 to 4` in docs/UPGRADING.md";
 
 const OLDEST_FIELD: &str = "batonOldestFormat";
 const NEWEST_FIELD: &str = "batonNewestFormat";
@@ -50,9 +39,9 @@ pub fn with_format_version(frame: Frame, version: FormatVersion) -> Frame {
     frame.with_ext(VERSION_FIELD, version)
 }
 
-/// What [`with_format_version`] has added, or 0.
+/// What [`with_format_version`] has added, or [`NO_VERSION`].
 pub fn format_version_in(frame: &Frame) -> FormatVersion {
-    frame.ext.get(VERSION_FIELD).and_then(|number| number.parse().ok()).unwrap_or(0)
+    frame.ext.get(VERSION_FIELD).and_then(|number| number.parse().ok()).unwrap_or(NO_VERSION)
 }
 
 /// What one of Baton's processes says about its program.
@@ -135,11 +124,11 @@ mod tests {
     #[test]
     fn a_peer_needs_the_lowest_version_and_the_clusters() {
         let check = |newest, version| Release::reported(1, newest, "0.1.0").check_peer(version);
-        assert_eq!([check(4, 2), check(4, 4), check(3, 2)], [Ok(()), Ok(()), Err(TOO_OLD.to_owned())]);
+        assert_eq!([check(5, 4), check(5, 5), check(4, 4)], [Ok(()), Ok(()), Err(TOO_OLD.to_owned())]);
         expect_test::expect![
-            "format 5 is in use, which this program (build 0.1.0, formats 1 to 4) does not know: run a release that \
+            "format 6 is in use, which this program (build 0.1.0, formats 1 to 5) does not know: run a release that \
              does, see docs/UPGRADING.md"
         ]
-        .assert_eq(&check(4, 5).unwrap_err());
+        .assert_eq(&check(5, 6).unwrap_err());
     }
 }

@@ -20,8 +20,6 @@ CHART = str(CHECKOUT / "dist/helm/baton")
 SERVERS = ("controller", "nameserver", "broker", "proxy")
 SEND = ("mqadmin", "sendMessage", "-p", "proxied", "-t")
 READY = ("baton", "health", "http://127.0.0.1:8081/health/ready")
-# The step of an upgrade from the last release.
-CHART_WITHOUT_SECRETS = "d961b307"
 OPEN = {"generate": [], "trustedNetworks": ["0.0.0.0/0"]}
 
 
@@ -293,17 +291,6 @@ class Cluster(IsolatedTest):
         self.assertEqual(container.process.wait(TIMEOUT), 0, container.log())
         self.assertRegex(self.in_pod("baton", "export"), r"(?s)name: orders\s+type: FIFO.*name: shop")
 
-    def test_a_release_with_aliases_is_upgraded_only_once_they_are_off(self) -> None:
-        self.start_no_pods()
-        self.use_chart_of(CHART_WITHOUT_SECRETS)
-        earlier, values = self.chart, self.values
-        for is_on in (True, False):
-            self.chart, self.values = earlier, values
-            self.values["broker"]["config"] = f"enableFailoverAlias={json.dumps(is_on)}"
-            self.apply()
-            self.chart, self.values = CHART, values | OPEN
-            self.assertEqual("failover aliases were removed" in self.apply(status=int(is_on)), is_on)
-
     def test_secrets_are_made_once_and_never_replaced(self) -> None:
         self.start_no_pods()
         self.apply()
@@ -328,20 +315,6 @@ class Cluster(IsolatedTest):
         del self.values["generate"]
         self.api.call("DELETE", f"{CORE}/secrets/baton-users")
         self.assertIn("run with the Secret baton-users", self.apply(status=1))
-
-    def test_a_chart_without_secrets_is_upgraded_only_with_the_step(self) -> None:
-        self.start_no_pods()
-        self.use_chart_of(CHART_WITHOUT_SECRETS)
-        self.apply()
-        self.chart, values = CHART, self.values
-        for half in ({}, *({key: it} for key, it in OPEN.items())):
-            self.values = values | half
-            self.assertIn("`generate: []` and `trustedNetworks: [0.0.0.0/0]`", self.apply(status=1))
-        reuse = ["upgrade", "baton", CHART, "--reuse-values"]
-        self.assertIn("would cut off", self.api.helm(*reuse, status=1))
-        self.api.helm(*reuse, "-f", "-", input=json.dumps(OPEN))
-        self.values = values
-        self.assertIn("with and without the shared secret", self.apply(status=1))
 
     def test_an_upgrade_from_the_last_release_fails_no_send(self) -> None:
         self.upgrade_under_load(tls=None)

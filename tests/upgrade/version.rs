@@ -95,7 +95,7 @@ fn stores_that_come_to_new_controllers_get_the_newest_version() {
 #[test]
 fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
     let mut cluster = founded_by_an_earlier_release(&ClusterSpec { brokers: 2, ..ClusterSpec::default() });
-    assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 4\ncontroller n0 "));
+    assert!(cluster.mqadmin_says(&["getFormatVersion"]).starts_with("format version 5\ncontroller n0 "));
     let doctor_says_so = |cluster: &Cluster| cluster.mqadmin_line("doctor").is_err_and(|it| it.contains("raiseFormat"));
     wait_until("doctor names the version", TIMEOUT, || doctor_says_so(&cluster));
     let slave = 1 - cluster.wait_master();
@@ -120,5 +120,5 @@ fn the_version_rises_when_all_are_heard_and_then_keeps_earlier_releases_out() {
     let refusal = ask_leader(&cluster, &earlier.added_to(frame(request::CONTROLLER_REGISTER_BROKER, &fields)));
     let why = refusal.remark.unwrap_or_default();
     let in_use = format!("format {NEWEST_FORMAT} is in use");
-    assert!(refusal.code != OK && why.contains(&in_use) && why.contains("formats 1 to 4"), "{why}");
+    assert!(refusal.code != OK && why.contains(&in_use) && why.contains("formats 1 to 5"), "{why}");
 }

@@ -43,8 +43,8 @@ RocketMQ 5.5.0, with the same output. Baton's own commands and options say so.
   `2027-01-04T09:30:00Z`, `'2027-01-04 09:30'`, RocketMQ's `2027-01-04#09:30:00:000`, and milliseconds since 1970. So
   does `mqbroker restore --until`. Without a zone it is this host's time, and UTC for `--at`.
 - After `updateUser -p NEW --keepOldPassword` both passwords work, until `updateUser --dropOldPassword` or a `-p`
-  without the option. A third password replaces the oldest. `listUser` notes who has two. The option needs this release
-  on all replicas, and with its controllers [format version](UPGRADING.md) 5. Otherwise it changes nothing.
+  without the option. A third password replaces the oldest. `listUser` notes who has two. The option needs Baton
+  on all replicas. Otherwise it changes nothing.
 
 Some commands act differently from RocketMQ's, because these lose messages or hide mistakes:
 

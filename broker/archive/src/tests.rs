@@ -84,7 +84,7 @@ async fn upload(master: &mut Uploader, time_ms: i64, log: Range<Offset>) {
 
 async fn round(master: &mut Uploader, time_ms: i64, log: Range<Offset>) -> Result<(), ArchiveError> {
     master.check_place().await?;
-    let settings = Some(Settings { tables: b"orders".into(), users: StoredUsers::new(Vec::new(), None) });
+    let settings = Some(Settings { tables: b"orders".into(), users: StoredUsers::new(&[]) });
     let snapshot = Snapshot { time_ms, log, log_file_size: 4, settings, progress: Vec::new() };
     master.upload(snapshot, |_| {}).await
 }

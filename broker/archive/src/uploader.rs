@@ -13,7 +13,6 @@ use crate::secrets::Secrets;
 use futures_util::future::try_join_all;
 use ha::replica::epochs::EpochHistory;
 use proto::Offset;
-use proto::release::{ENCRYPTED_ARCHIVE_FORMAT, FormatVersion};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -122,18 +121,15 @@ impl Uploader {
 
     /// Decides whether the next objects are encrypted, and sees to it that the current secret opens all that are. Call
     /// this after [`Uploader::check_place`], also in a round that uploads nothing.
-    ///
-    /// Below [`ENCRYPTED_ARCHIVE_FORMAT`] the next master may be unable to read them. A history that is encrypted
-    /// stays so.
-    pub async fn keep_keys(&mut self, secrets: Option<&Secrets>, version: FormatVersion) -> Result<(), ArchiveError> {
+    pub async fn keep_keys(&mut self, secrets: Option<&Secrets>) -> Result<(), ArchiveError> {
         let has_keys = !self.history.keyring().keys.is_empty();
         match secrets {
             None if has_keys => Err(ArchiveError::NoSecret(self.history.folder().to_owned())),
-            Some(secrets) if has_keys || version >= ENCRYPTED_ARCHIVE_FORMAT => {
+            Some(secrets) => {
                 let is_kept = !self.is_in_doubt && self.keys.has_own_list(secrets).await?;
                 if is_kept { Ok(()) } else { self.keys.renew(secrets).await }
             }
-            _ => Ok(()),
+            None => Ok(()),
         }
     }
 

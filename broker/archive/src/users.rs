@@ -1,25 +1,21 @@
-//! The table of users within the settings. It has their passwords, so format 4, which encrypts nothing else, encrypts
-//! it with the shared secret.
+//! The table of users within the settings. It has their passwords, so format 4, which encrypted nothing else,
+//! encrypted it with the shared secret.
 //!
 //! ```text
 //! 0  the table                                  without a secret, or in an object that is encrypted as a whole
-//! 1  the table as `secrets` encrypts it
+//! 1  the table as `secrets` encrypts it         only read
 //! ```
 
 use crate::secrets::Secrets;
 
 const PLAIN: u8 = 0;
-const ENCRYPTED: u8 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredUsers(pub(crate) Vec<u8>);
 
 impl StoredUsers {
-    pub fn new(table: Vec<u8>, secrets: Option<&Secrets>) -> StoredUsers {
-        StoredUsers(match secrets {
-            None => [&[PLAIN], &table[..]].concat(),
-            Some(secrets) => [&[ENCRYPTED], &secrets.encrypt("", table)[..]].concat(),
-        })
+    pub fn new(table: &[u8]) -> StoredUsers {
+        StoredUsers([&[PLAIN], table].concat())
     }
 
     /// `None` if the table is encrypted, and with none of these secrets.
@@ -36,20 +32,13 @@ mod tests {
     use super::*;
     use crate::tests::secrets;
 
-    #[test]
-    fn only_the_secret_reads_the_users() {
-        let stored = StoredUsers::new(b"password".to_vec(), secrets(&["secret"]).as_ref());
-        assert!(!stored.0.windows(8).any(|bytes| bytes == b"password"));
-        assert_eq!(stored.table(secrets(&["new", "secret"]).as_ref()).as_deref(), Some(&b"password"[..]));
-        assert_eq!((stored.table(secrets(&["new"]).as_ref()), stored.table(None)), (None, None));
-        assert_eq!(StoredUsers::new(b"none".to_vec(), None).table(None).as_deref(), Some(&b"none"[..]));
-    }
-
     /// These bytes were computed with another library, as format 4 describes them.
     #[test]
     fn the_users_of_format_4_are_read() {
         let encrypted = b"\x7e\x8e\x17\x77\x6f\x18\xe1\xe7\x1f\xfc\xe4\xcf\x91\xb0\x4b\xac\x48\x90\xea\x70\x50";
         let stored = StoredUsers([&b"\x01sixteen  letters"[..], encrypted].concat());
         assert_eq!(stored.table(secrets(&["secret"]).as_ref()).as_deref(), Some(&b"users"[..]));
+        assert_eq!(stored.table(secrets(&["new", "secret"]).as_ref()).as_deref(), Some(&b"users"[..]));
+        assert_eq!((stored.table(secrets(&["new"]).as_ref()), stored.table(None)), (None, None));
     }
 }

@@ -251,7 +251,7 @@ pub const APPLIED: &str = "appliedUpdate";
 const LEARNER: &str = "learner";
 const TAKES_DELTA: &str = "takesDelta";
 const DECLARATION: &str = "declarationVersion";
-/// In a request: the answer may be compressed. In an answer: the body is.
+/// In a response: the body is compressed.
 const COMPRESSED: &str = "compressed";
 
 /// The id of an answer in parts. In a request, 0 asks for the beginning of a new one.
@@ -323,8 +323,6 @@ impl PackedHeader for SyncRequest {
         (self.applied as i64).put(ext, APPLIED);
         self.is_learner.then_some(true).put(ext, LEARNER);
         (self.wait as i64).put(ext, WAIT);
-        // A master of format 4 compresses only if it is asked to.
-        Packing::Zlib.put(ext);
         self.takes_delta.then_some(true).put(ext, TAKES_DELTA);
         self.declaration.and_then(|it| String::from_utf8(proto::json::to_vec(&it)).ok()).put(ext, DECLARATION);
         self.wants.put(ext);

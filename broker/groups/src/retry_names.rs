@@ -2,7 +2,7 @@
 
 use proto::body::TopicConfig;
 use proto::pop::RetryVersion;
-use proto::release::{LOWEST_VERSION, RETRY_OWNER_FORMAT};
+use proto::release::{NO_VERSION, RETRY_OWNER_FORMAT};
 use queues::Replica;
 
 /// The names that a group's retry topic for `topic` may have, the one for new copies first.
@@ -18,7 +18,8 @@ pub fn retry_topics(replica: &Replica, group: &str, topic: &str) -> Vec<String> 
 
 /// False while a replica of the last release may take over, which reads only the name with `_`.
 pub fn has_retry_owners(replica: &Replica) -> bool {
-    !(LOWEST_VERSION..RETRY_OWNER_FORMAT).contains(&replica.format_version())
+    let version = replica.format_version();
+    version == NO_VERSION || version >= RETRY_OWNER_FORMAT
 }
 
 /// The settings of a new retry or dead-letter topic of a group.

@@ -36,7 +36,7 @@ use parking_lot::Mutex;
 use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::*;
-use proto::release::{DERIVED_MINIMUM_FORMAT, FormatVersion, Release, format_version_in, with_format_version};
+use proto::release::{FormatVersion, LOWEST_VERSION, Release, format_version_in, with_format_version};
 use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -664,7 +664,7 @@ impl Controllers {
     }
 
     fn reported_minimum(&self) -> i32 {
-        let is_derived = self.config.derives_minimum && *self.format_version.borrow() >= DERIVED_MINIMUM_FORMAT;
+        let is_derived = self.config.derives_minimum && *self.format_version.borrow() >= LOWEST_VERSION;
         if is_derived { DERIVED_MINIMUM } else { self.config.min_in_sync_replicas as i32 }
     }
 

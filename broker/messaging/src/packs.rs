@@ -16,7 +16,7 @@ use arc_swap::ArcSwap;
 use catalog::PackTable;
 use parking_lot::Mutex;
 use proto::ha::SlaveKind;
-use proto::release::PACK_FORMAT;
+use proto::release::LOWEST_VERSION;
 
 /// What a broker keeps in memory about packs.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl Broker {
         }
         let members = self.replication.required_replicas().borrow().clone();
         self.config.pack_enable != Some(false)
-            && self.replica.format_version() >= PACK_FORMAT
+            && self.replica.format_version() >= LOWEST_VERSION
             && members.is_none_or(|it| it.others.values().all(|kind| *kind == Some(SlaveKind::Baton)))
     }
 }

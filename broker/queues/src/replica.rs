@@ -11,7 +11,7 @@ use config::error::OperationError;
 use config::quotas::Quotas;
 use ha::{Replication, Role, RoleState, TooFewInSync};
 use node::clock::{monotonic_ms, wall_ms};
-use proto::release::{DECLARATION_FORMAT, DELETED_ENTRY_FORMAT};
+use proto::release::{DELETED_ENTRY_FORMAT, LOWEST_VERSION};
 use proto::{BrokerId, MASTER_ID, Offset, light_queue};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -216,7 +216,7 @@ impl Replica {
 
     /// Whether this set's controllers keep a declaration.
     pub fn has_declaration(&self) -> bool {
-        self.format_version() >= DECLARATION_FORMAT
+        self.format_version() >= LOWEST_VERSION
     }
 
     /// Whether a set that is away undoes a deletion by itself.

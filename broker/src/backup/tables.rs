@@ -2,7 +2,7 @@
 
 use crate::peers::queue_tables::describe_store;
 use anyhow::Context;
-use archive::{Point, Secrets, Settings, Snapshot, StoredUsers};
+use archive::{Point, Settings, Snapshot, StoredUsers};
 use catalog::sync::SyncBody;
 use catalog::{Edit, Update};
 use config::Config;
@@ -45,9 +45,9 @@ pub(super) fn log_begin(store: &Store) -> Offset {
 }
 
 /// Reads settings, progress and the log's end in this order, because each may depend on what follows it.
-pub(super) fn snapshot(broker: &Broker, with_settings: bool, users_secrets: Option<&Secrets>) -> Snapshot {
+pub(super) fn snapshot(broker: &Broker, with_settings: bool) -> Snapshot {
     let begin = log_begin(&broker.store);
-    let settings = with_settings.then(|| settings(broker, users_secrets));
+    let settings = with_settings.then(|| settings(broker));
     let progress = broker.catalog.whole_progress(|| broker.store.confirmed_records_end());
     Snapshot {
         time_ms: wall_ms(),
@@ -58,15 +58,13 @@ pub(super) fn snapshot(broker: &Broker, with_settings: bool, users_secrets: Opti
     }
 }
 
-fn settings(broker: &Broker, users_secrets: Option<&Secrets>) -> Settings {
+fn settings(broker: &Broker) -> Settings {
     let mut tables = broker.catalog.whole_settings();
     describe_store(&broker.store, true, &mut tables);
     // A restored set must not bring the declaration of its moment into a cluster that has gone on.
     tables.declaration = None;
     let users = tables.directory.take().unwrap_or_default();
-    // A plain archive without users can be restored without its secret.
-    let secrets = users_secrets.filter(|_| *users != auth::Directory::default());
-    Settings { tables: proto::json::to_vec(&tables), users: StoredUsers::new(proto::json::to_vec(&users), secrets) }
+    Settings { tables: proto::json::to_vec(&tables), users: StoredUsers::new(&proto::json::to_vec(&users)) }
 }
 
 pub(super) fn decode_settings(config: &Config, stored: &Settings, with_users: bool) -> anyhow::Result<SyncBody> {

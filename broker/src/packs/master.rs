@@ -2,7 +2,6 @@
 
 use super::shelves::Copy;
 use super::{Keeper, writer};
-use crate::disk::store_format;
 use anyhow::{Context, anyhow, ensure};
 use catalog::attributes::HOUR_MS;
 use catalog::{Pack, PackState};
@@ -13,7 +12,6 @@ use messaging::{Broker, UnreadMessages};
 use node::clock::{monotonic_ms, wall_ms};
 use node::task;
 use proto::Offset;
-use proto::release::PACK_FORMAT;
 use queues::pack_format::INDEX;
 use queues::{Mastership, PackSource, cut, is_packable};
 use std::sync::Arc;
@@ -61,8 +59,7 @@ impl Keeper {
         }
         let count = broker.queues.pack_table().count() + topics.len();
         ensure!(count <= MOST_PACKS, "this set has {MOST_PACKS} packs: let groups read on, or shorten a reserve.time");
-        let (shelf, root) = (shelves.for_new_packs().await?, broker.config.root());
-        task::blocking(move || store_format::raise(&root, PACK_FORMAT)).await??;
+        let shelf = shelves.for_new_packs().await?;
         let mut failure = None;
         for (topic, position) in topics {
             let write = async {

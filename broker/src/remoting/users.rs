@@ -11,7 +11,6 @@ use node::remoting::{Connection, Reply};
 use proto::body::{AclInfo, KNOWS_OLD_PASSWORDS, UserInfo};
 use proto::code::{request, response};
 use proto::header::{AclRequest, DeleteAclRequest, ListAclsRequest, ListUsersRequest, UserRequest};
-use proto::release::{LOWEST_VERSION, OLD_PASSWORD_FORMAT, USER_LIMITS_FORMAT};
 use proto::remoting::Frame;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,23 +34,9 @@ pub(super) fn change(server: &Arc<Server>, _: &Arc<Connection>, principal: &Prin
     let decide = move |broker: &Broker, settings: &catalog::Settings| {
         settings.directory.check(&change, caller(broker, &principal)?.as_deref()).map_err(refused)?;
         check_old_password(broker, &change)?;
-        check_limits(broker, &change)?;
         Ok(catalog::Change::Directory(change.clone()).into())
     };
     declared(broker, decide, success().with_ext(KNOWS_OLD_PASSWORDS, true))
-}
-
-/// Refuses limits that a replica of the last release would forget.
-fn check_limits(broker: &Broker, change: &Change) -> Result<(), Frame> {
-    let (Change::CreateUser(info) | Change::UpdateUser(info)) = change else { return Ok(()) };
-    let version = *broker.replication.format_version().borrow();
-    if info.baton_limit_messages.max(info.baton_limit_bytes) > Some(0)
-        && (LOWEST_VERSION..USER_LIMITS_FORMAT).contains(&version)
-    {
-        let remark = format!("limits need format version {USER_LIMITS_FORMAT}: run `mqadmin raiseFormatVersion`");
-        return Err(refuse(response::SYSTEM_ERROR, remark));
-    }
-    Ok(())
 }
 
 /// Refuses an old password that would not stay.
@@ -61,15 +46,6 @@ fn check_old_password(broker: &Broker, change: &Change) -> Result<(), Frame> {
     let mut next = (*broker.catalog.settings().directory).clone();
     next.apply(change).map_err(refused)?;
     let Some(old) = next.user(name).and_then(|it| it.old_password()) else { return Ok(()) };
-    // Only Baton's controllers name a version. Without them the tool asks each replica.
-    let version = *broker.replication.format_version().borrow();
-    if (LOWEST_VERSION..OLD_PASSWORD_FORMAT).contains(&version) {
-        let remark = format!(
-            "nothing was changed: two passwords need format version {OLD_PASSWORD_FORMAT}, because a replica of the \
-             last release would forget the old one: upgrade all, and run `mqadmin raiseFormatVersion`"
-        );
-        return Err(refuse(response::SYSTEM_ERROR, remark));
-    }
     if is_secret(&broker.config, old) {
         let remark = format!(
             "the shared secret cannot stay as an old password of {name}: give the application a user of its own"

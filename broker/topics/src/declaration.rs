@@ -18,7 +18,7 @@ use link::Link;
 use node::log_limiter::LogLimiter;
 use parking_lot::Mutex;
 use proto::body::DeclarationCursor;
-use proto::release::DECLARATION_FORMAT;
+use proto::release::LOWEST_VERSION;
 use proto::topic::{group_of, is_system_topic, reply_topic};
 use queues::{Mastership, Replica};
 use std::collections::BTreeSet;
@@ -87,7 +87,7 @@ impl Topics {
             declarer.mastership.while_it_lasts(both).await
         };
         let all_masterships = async {
-            if self.replica.until_format_version(DECLARATION_FORMAT).await {
+            if self.replica.until_format_version(LOWEST_VERSION).await {
                 self.declarer.for_each(lead).await;
             }
         };

@@ -8,7 +8,7 @@ use catalog::holds::lower;
 use catalog::{Change, Settings};
 use node::clock::wall_ms;
 use proto::pop::{RetryVersion, retry_topic};
-use proto::release::UNDELETE_FORMAT;
+use proto::release::LOWEST_VERSION;
 use proto::topic::RETRY_PREFIX;
 use queues::{LogOffset, Replica};
 use std::sync::Arc;
@@ -66,7 +66,7 @@ pub fn keep_for_undeletion(
         kept.push(retry_topic);
         unread += retries;
     }
-    if topics.replica.config.has_controllers() && topics.replica.format_version() < UNDELETE_FORMAT {
+    if topics.replica.config.has_controllers() && topics.replica.format_version() < LOWEST_VERSION {
         return Some((Deletion { unread, kept_until: None }, Vec::new()));
     }
     let changes = kept.into_iter().map(Arc::new).map(Change::KeepDeletedTopic).collect();

@@ -5,7 +5,6 @@ use crate::raft::RaftError;
 use crate::replicas::{Declaration, Replicas};
 use proto::Millis;
 use proto::body::DeclarationCursor;
-use proto::release::FormatVersion;
 
 impl<E: LeaderEnvironment> Leader<E> {
     pub(crate) async fn declaration(&self, cluster: String) -> Result<Declaration, RaftError> {
@@ -17,12 +16,12 @@ impl<E: LeaderEnvironment> Leader<E> {
         &self,
         broker_set: String,
         boot_id: String,
-    ) -> Result<Option<(String, Declaration, FormatVersion)>, RaftError> {
+    ) -> Result<Option<(String, Declaration)>, RaftError> {
         self.term()?;
         let read = move |state: &Replicas| {
             let set = state.get(&broker_set)?;
             let is_registered = set.replicas.values().any(|replica| replica.boot_id.as_ref() == Some(&boot_id));
-            is_registered.then(|| (set.cluster.clone(), state.declaration(&set.cluster), state.version()))
+            is_registered.then(|| (set.cluster.clone(), state.declaration(&set.cluster)))
         };
         self.env.read(read).await
     }

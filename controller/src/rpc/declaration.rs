@@ -7,7 +7,6 @@ use node::clock::wall_ms;
 use proto::Millis;
 use proto::body::{DECLARATION_BATCH, DeclarationPage, DeclareAction, DeclareRequest, OpaqueEntry};
 use proto::code::response;
-use proto::release::DECLARATION_FORMAT;
 use proto::remoting::Frame;
 
 /// Entries of one cluster, with those that stand for something deleted. Each controller has all in memory.
@@ -19,13 +18,10 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
         let request = serde_json::from_slice(&request.body).map_err(|error| invalid(format!("the body: {error}")))?;
         let DeclareRequest { broker_name, boot_id, after, action } = request;
         // The set's registration names the cluster, so that no broker reaches the declaration of another one.
-        let Some((cluster, mut declaration, version)) = self.leader.declaration_for(broker_name, boot_id).await? else {
+        let Some((cluster, mut declaration)) = self.leader.declaration_for(broker_name, boot_id).await? else {
             let text = "this process has not registered with these controllers".to_owned();
             return Err(Failure::Text(response::CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, text));
         };
-        if version < DECLARATION_FORMAT {
-            return Err(invalid(format!("a declaration needs format version {DECLARATION_FORMAT}")));
-        }
         let page = match action {
             DeclareAction::Wait(wait) => {
                 let cursor = self.leader.declared_after(cluster, after, wait.min(LONGEST_WAIT)).await?;

@@ -68,12 +68,7 @@ impl Service {
         }
         if request.dry_run.unwrap_or(false) {
             let plan = self.leader.successor(&set, wanted).await?;
-            let answer = Frame::response(response::SUCCESS).with_header(&planned(&set, &plan));
-            // The `mqadmin` of format 4 freezes only after this echo.
-            return Ok(match freeze {
-                Some(ms) => answer.with_ext("forMills", ms),
-                None => answer,
-            });
+            return Ok(Frame::response(response::SUCCESS).with_header(&planned(&set, &plan)));
         }
         // Only a master that is about to stop names itself.
         let reason = if request.master_broker_id.is_some() { Reason::Stopping } else { Reason::Operator };

@@ -193,10 +193,10 @@ async fn empty_controllers_choose_the_newest_version_that_the_replicas_know_unle
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_serves_at_the_lowest_version_and_refuses_a_broker_that_lacks_it() {
     let rig = Rig::start().await;
-    assert!(rig.told(31020, &[("action", "version")], "").await.starts_with("0 | format version 4\n"));
+    assert!(rig.told(31020, &[("action", "version")], "").await.starts_with("0 | format version 5\n"));
     let fields = of(&[("brokerId", "1"), ("brokerAddress", "h:1"), ("bootId", "b")]);
     let silent = fields.iter().fold(Frame::request(1003), |request, (key, value)| request.with_ext(key, value));
-    for request in [Release::reported(1, 3, "0.1.0").added_to(silent.clone()), silent] {
+    for request in [Release::reported(1, 4, "0.1.0").added_to(silent.clone()), silent] {
         let answer = rig.client.call(&rig.address, request, TIMEOUT).await.expect("answers");
         assert_eq!(answer.remark.as_deref(), Some(TOO_OLD));
     }

@@ -40,7 +40,7 @@ pub(super) struct ReplicaCopy {
     filter_servers: Vec<String>,
 }
 
-/// Read queues, write queues, permission and flags; a place that is always false, and that a peer of format 4 expects;
+/// Read queues, write queues, permission and flags; a place that is always false, and that a peer of format 5 expects;
 /// the static mapping. The fields have no names, because all topics must fit into one frame.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct TopicCopy([i32; 4], bool, Option<Box<TopicQueueMappingInfo>>);

@@ -62,7 +62,6 @@ mod tests {
         }
     }
 
-    /// The chart of format 4 writes the first line, and its user's settings behind it.
     #[test]
     fn the_last_line_of_a_removed_key_counts() {
         assert!(parse::<Config>("a.conf", "enableFailoverAlias=true\nenableFailoverAlias=false\n").is_ok());

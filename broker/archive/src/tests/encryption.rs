@@ -1,7 +1,6 @@
 //! Masters with a shared secret, and what a restore needs to read their archive.
 
 use super::*;
-use proto::release::{ENCRYPTED_ARCHIVE_FORMAT, LOWEST_VERSION};
 
 const FIRST: &[(Epoch, Offset)] = &[(Epoch(1), 0)];
 const SECOND: &[(Epoch, Offset)] = &[(Epoch(1), 0), (Epoch(2), 7)];
@@ -23,7 +22,7 @@ impl Folder {
 
 /// A round as the broker makes it, with the secrets that it has then.
 async fn round_with(master: &mut Uploader, all: &[&str], log: Range<Offset>) -> Result<(), ArchiveError> {
-    master.keep_keys(secrets(all).as_ref(), ENCRYPTED_ARCHIVE_FORMAT).await?;
+    master.keep_keys(secrets(all).as_ref()).await?;
     master.delete_replaced_keys().await?;
     round(master, log.end, log).await
 }
@@ -61,7 +60,7 @@ async fn after_a_change_only_the_new_secret_opens_all_points() {
     assert_eq!(standby.newest().await.unwrap(), "abc");
 
     // The set is idle, and the master has forgotten the old secret.
-    master.keep_keys(secrets(&["new"]).as_ref(), ENCRYPTED_ARCHIVE_FORMAT).await.unwrap();
+    master.keep_keys(secrets(&["new"]).as_ref()).await.unwrap();
     master.delete_replaced_keys().await.unwrap();
     assert_eq!(folder.with(&["new"]).newest().await.unwrap(), "abc");
     assert_eq!(folder.with(&["old"]).newest().await, Err(ArchiveError::OtherSecret("c/a/h".into())));
@@ -108,7 +107,7 @@ async fn a_successor_finishes_a_change_that_a_crash_has_interrupted() {
     let folder = Folder::new();
     let mut old = folder.master("abcdefg", FIRST).await.unwrap();
     round_with(&mut old, &["old"], 0..7).await.unwrap();
-    old.keep_keys(secrets(&["new"]).as_ref(), ENCRYPTED_ARCHIVE_FORMAT).await.unwrap();
+    old.keep_keys(secrets(&["new"]).as_ref()).await.unwrap();
     assert_eq!(folder.files("keys").len(), 2);
     let mut behind = folder.with(&["old"]).master("abcdefgHIJ", SECOND).await.unwrap();
     assert_eq!(round_with(&mut behind, &["old"], 0..10).await, Err(ArchiveError::OtherSecret("c/a/h".into())));
@@ -135,10 +134,10 @@ async fn a_list_that_is_damaged_or_lost_is_named_and_written_again_by_the_next_r
 }
 
 #[tokio::test]
-async fn format_4_is_written_until_the_version_is_raised_and_stays_readable() {
+async fn objects_from_before_the_encryption_stay_readable() {
     let folder = Folder::new();
     let mut master = folder.master("abcdefg", FIRST).await.unwrap();
-    master.keep_keys(secrets(&["secret"]).as_ref(), LOWEST_VERSION).await.unwrap();
+    master.keep_keys(None).await.unwrap();
     upload(&mut master, 1, 0..3).await;
     assert_eq!((folder.formats(), master.encrypts()), (vec![4, 4, 4], false));
     assert!(!folder.dir.path().join("c/a/h/keys").exists());
@@ -151,11 +150,6 @@ async fn format_4_is_written_until_the_version_is_raised_and_stays_readable() {
         assert_eq!(reader.restored(point).await.unwrap(), "abcd");
     }
     assert!(reader.history.has_read_plain());
-
-    // Controllers from a backup may name the lower version again.
-    let mut successor = reader.master("abcdefg", SECOND).await.unwrap();
-    successor.keep_keys(secrets(&["secret"]).as_ref(), LOWEST_VERSION).await.unwrap();
-    assert!(successor.encrypts());
 }
 
 #[tokio::test]
@@ -171,7 +165,7 @@ async fn a_plain_object_in_the_place_of_an_encrypted_one_is_not_read() {
         folder.history.shelf().put("4-1", "index", b"new".into()).await.unwrap();
         // A successor writes another list.
         let mut successor = folder.with(&["secret"]).master("abcdefg", SECOND).await.unwrap();
-        successor.keep_keys(secrets(&["secret"]).as_ref(), ENCRYPTED_ARCHIVE_FORMAT).await.unwrap();
+        successor.keep_keys(secrets(&["secret"]).as_ref()).await.unwrap();
         successor.delete_replaced_keys().await.unwrap();
         assert_eq!(folder.with(&["secret"]).newest().await.unwrap(), "abcdefg");
 

@@ -49,7 +49,6 @@ pub struct TopicFile {
     /// For the light queues among them: where the log ended at their removal. RocketMQ ignores this field, too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub deleted_below: BTreeMap<String, Offset>,
-    /// From [`proto::release::UNDELETE_FORMAT`] on.
     #[serde(skip_serializing_if = "DeletedTopics::is_empty")]
     pub deleted: Arc<DeletedTopics>,
     #[serde(skip_serializing_if = "Holds::is_empty")]

@@ -15,11 +15,6 @@ brokerClusterName={{ $values.clusterName }}
 brokerName={{ .server.name }}
 enableControllerMode=true
 controllerAddr={{ include "baton.addresses" (dict "root" .root "role" "controller") }}
-{{- /* Failover aliases would otherwise end unnoticed, which moves keys between queues. */}}
-{{- $present := dig "data" "server.conf" "" (lookup "v1" "ConfigMap" .root.Release.Namespace .name) }}
-{{- if eq (regexFindAll "(?m)^enableFailoverAlias=.*$" $present -1 | last | toString) "enableFailoverAlias=true" }}
-{{- fail "failover aliases were removed: first set enableFailoverAlias=false in broker.config, with the earlier chart" }}
-{{- end }}
 {{- with $values.archive }}{{ if .endpoint }}
 tieredStorageLevel=NOT_IN_DISK
 objectStoreEndpoint={{ .endpoint }}

@@ -8,11 +8,6 @@
 {{- fail "without a cluster to look into, each run would make other secrets: use `helm install` or `--dry-run=server`, or name your own Secrets in auth.existingSecret, users.existingSecret and tls.existingSecret (docs/KUBERNETES.md)" }}
 {{- end }}
 
-{{- $file := dig "data" "server.conf" "" (lookup "v1" "ConfigMap" $namespace (printf "%s-controller" (include "baton.name" .))) }}
-{{- if and $file (not (contains "\ntrustedNetworks=" $file)) (or $generated (not .Values.trustedNetworks)) }}
-{{- fail "this installation serves every address, and the upgrade would cut off its clients: add `generate: []` and `trustedNetworks: [0.0.0.0/0]` to your values (docs/KUBERNETES.md)" }}
-{{- end }}
-
 {{- if and $secrets.users (not $secrets.auth) }}
 {{- fail "users need the shared secret: add auth to `generate`, or set auth.existingSecret" }}
 {{- end }}
