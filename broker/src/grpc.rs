@@ -54,7 +54,7 @@ use proto::grpc::{LARGEST_REQUEST, SERVICE, decode, decode_send};
 use proto::remoting::MAX_FRAME;
 use sessions::Sessions;
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 

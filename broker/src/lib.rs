@@ -24,6 +24,11 @@
 //! - `observe` serves health checks, `/status.json` and `/metrics`.
 //! - `background` follows the role, and saves offsets.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the simulation does not run these tests")
+)]
+
 mod access_control;
 mod background;
 mod backup;
@@ -31,18 +36,18 @@ mod connection_state;
 mod disk;
 mod embedded;
 mod forward;
-#[forbid(clippy::disallowed_methods)]
+#[cfg_attr(not(test), forbid(clippy::disallowed_methods))]
 mod grpc;
-#[forbid(clippy::disallowed_methods)]
+#[cfg_attr(not(test), forbid(clippy::disallowed_methods))]
 mod observe;
 mod packs;
 mod peers;
-#[forbid(clippy::disallowed_methods)]
+#[cfg_attr(not(test), forbid(clippy::disallowed_methods))]
 mod remoting;
 mod router;
 mod server;
 mod stop;
-#[forbid(clippy::disallowed_methods)]
+#[cfg_attr(not(test), forbid(clippy::disallowed_methods))]
 mod wire;
 
 pub use backup::restore;
@@ -122,11 +127,12 @@ pub async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<Ru
 }
 
 /// Like [`start`], and serves `routes` over HTTP too.
+#[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
 pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationToken) -> anyhow::Result<Running> {
     let config = config.named().within_limits();
     config.validate()?;
     // This resolves host names, which may take seconds.
-    let Addressed { config, why, ip } = tokio::task::spawn_blocking(|| config.addressed()).await?;
+    let Addressed { config, why, ip } = node::task::blocking(|| config.addressed()).await?;
     node::ownership::check(&config.root())?;
     store_format::check(&config.root())?;
     let dledger = dledger_store::find(&config)?;
@@ -195,7 +201,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         Ok(replication) => replication,
         Err(refused) => {
             // A supervisor starts the broker again and again. Each time it would recover the store as after a crash.
-            if let Err(error) = tokio::task::spawn_blocking(move || store.shutdown()).await? {
+            if let Err(error) = node::task::blocking(move || store.shutdown()).await? {
                 tracing::warn!(%error, "the store is not closed; the next start recovers it as after a crash");
             }
             return Err(refused.into());
@@ -205,7 +211,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
         // There are no controllers that need the report. Without this note each later start would repeat it. A start
         // that is refused notes nothing: the next one may have controllers, or a slave whose progress it takes over.
         let noting = store.clone();
-        let noted = tokio::task::spawn_blocking(move || noting.losses_reported()).await?;
+        let noted = node::task::blocking(move || noting.losses_reported()).await?;
         noted.inspect_err(|_| inner.cancel())?;
     }
     let store_host = SocketAddr::new(ip, port);
@@ -291,7 +297,7 @@ async fn open(
     stop: CancellationToken,
 ) -> anyhow::Result<(Config, StoreThreads, Recovery, Catalog)> {
     // Recovery reads the whole tail of the log.
-    tokio::task::spawn_blocking(move || {
+    node::task::blocking(move || {
         let files = config.store();
         let folders = ["config", "consumequeue", "index"].map(|name| files.root.join(name));
         folders.iter().chain([&files.commit_log]).for_each(|folder| node::ownership::close_to_others(folder));
@@ -381,6 +387,7 @@ fn services(server: &Arc<Server>, client: &Client, stop: &CancellationToken) -> 
     tasks
 }
 
+#[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
 async fn run(
     front_ends: FrontEnds,
     (listener, routes): (Listener, ExtraRoutes),
@@ -458,7 +465,7 @@ async fn run(
     background::save_offsets_now(broker).await;
     background::save_delays_now(broker).await;
     broker.catalog.renew_backups().await;
-    tokio::task::spawn_blocking(move || store.shutdown()).await??;
+    node::task::blocking(move || store.shutdown()).await??;
     tracing::info!("stopped");
     failed.map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))
 }

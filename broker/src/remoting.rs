@@ -50,7 +50,8 @@ use proto::remoting::Frame;
 use quirks::{ignored_error, refused_query};
 use requests::{Exemption, OnClose, RequestRow};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The broker as the listener sees it.
 pub struct Rpc {

@@ -16,6 +16,11 @@
 //! - `raft` replicates the commands, and stores them in a key-value database. `raft/replay` gives each entry the effect
 //!   that it had when it was committed, and `raft/thread/succession` replaces a leader whose death is proven.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the simulation does not run these tests")
+)]
+
 pub mod config;
 pub mod leader;
 mod listen_address;

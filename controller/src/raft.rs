@@ -154,6 +154,7 @@ impl Raft {
 
     /// Commits and applies a command. `NotLeader` may also mean that the leadership was lost meanwhile, and after
     /// `Timeout` the command may still be applied. Every command checks what it changes, so repeating one is safe.
+    #[expect(clippy::disallowed_methods, reason = "only for a metric")]
     pub async fn propose(&self, command: RaftCommand) -> Result<Outcome, RaftError> {
         let began = Instant::now();
         let outcome = self.call(|done| Input::Propose(command, done)).await.and_then(|it| it);

@@ -81,6 +81,7 @@ pub(crate) struct Rpc(pub(crate) Arc<Service>);
 struct QuestionLock(tokio::sync::Mutex<()>);
 
 impl Handler for Rpc {
+    #[expect(clippy::disallowed_methods, reason = "only for a metric")]
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         let (access, began) = (&self.0.access, Instant::now());
         if request.code == request::BATON_CHANGE_SECRET {

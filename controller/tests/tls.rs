@@ -7,7 +7,8 @@ use node::tls::{ClientTls, Mode, Settings};
 use proto::code::{request, response};
 use proto::remoting::Frame;
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 const TIMEOUT: Duration = Duration::from_secs(20);

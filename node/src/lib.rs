@@ -14,6 +14,7 @@
 //! - `time_slice` lets the threads that serve messages interrupt long computations, and the copying of a replica that
 //!   is far behind.
 //! - `token_bucket` limits rates.
+//! - `clock`, `task` and `random` have what a simulation replaces.
 //! - `parent` ends a child process with its parent.
 
 pub mod access;
@@ -31,6 +32,7 @@ pub mod ownership;
 pub mod parent;
 pub mod properties;
 mod proxy_header;
+pub mod random;
 pub mod remoting;
 pub mod resolver;
 pub mod shared_page;

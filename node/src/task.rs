@@ -4,6 +4,7 @@
 //! that the simulation runs starts its tasks here.
 
 use crate::time_slice::preemptible;
+use futures_util::future::{self, Either, MaybeDone};
 use std::cell::RefCell;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -58,6 +59,27 @@ pub fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static
             executor.spawn(Box::pin(async move { drop(done.send(future.await)) }));
             Task::Simulated(result)
         }
+    }
+}
+
+/// Like [`future::join_all`]. That polls many futures in the order of their wakes, so a simulation polls them all.
+pub fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> Either<future::JoinAll<F>, JoinInOrder<F>> {
+    match simulated() {
+        None => Either::Left(future::join_all(futures)),
+        Some(_) => Either::Right(JoinInOrder(futures.into_iter().map(future::maybe_done).map(Box::pin).collect())),
+    }
+}
+
+pub struct JoinInOrder<F: Future>(Vec<Pin<Box<MaybeDone<F>>>>);
+
+impl<F: Future> Future for JoinInOrder<F> {
+    type Output = Vec<F::Output>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        if self.0.iter_mut().map(|future| future.as_mut().poll(cx)).filter(Poll::is_pending).count() > 0 {
+            return Poll::Pending;
+        }
+        Poll::Ready(self.0.iter_mut().filter_map(|future| future.as_mut().take_output()).collect())
     }
 }
 

@@ -20,6 +20,10 @@ pub fn next(ip: IpAddr) -> String {
     static COUNTER: AtomicU16 = AtomicU16::new(0);
     // Java uses the hash of its class loader to tell apart clients within a process. A random number does the same.
     static ORIGIN: OnceLock<(u16, u32)> = OnceLock::new();
+    // Simulations on other threads would share the counter.
+    if let Some(number) = crate::random::simulated() {
+        return key(ip, (number >> 48) as u16, (number >> 16) as u32, wall_ms(), number as u16);
+    }
     let (process, loader) = *ORIGIN.get_or_init(|| (std::process::id() as u16, rand::random()));
     key(ip, process, loader, wall_ms(), COUNTER.fetch_add(1, Ordering::Relaxed))
 }

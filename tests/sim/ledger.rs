@@ -6,7 +6,7 @@
 
 mod calls;
 mod consumer;
-mod seeds;
+pub mod seeds;
 mod topic;
 
 use crate::broker::Broker;

@@ -262,6 +262,23 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
+/// Plays a twentieth of the seeds twice, and a quarter of those for message groups and the ledger.
+#[test]
+fn no_seed_has_two_different_runs() {
+    let (count, first) = (number("BATON_SIM_SEEDS").unwrap_or(SEEDS), number("BATON_SIM_SEED").unwrap_or(1));
+    let seeds = |one_in| first..first + count.div_ceil(one_in);
+    let schedules = seeds(20).map(Schedule::drawn).chain(seeds(40).map(sdk::seeds::schedule));
+    let schedules = Vec::from_iter(schedules.chain(seeds(40).map(ledger::seeds::schedule)));
+    let differing = all(0..schedules.len() as u64, |at| {
+        let schedule = &schedules[at as usize];
+        let [one, two] = [(); 2].map(|()| play(schedule, None, TraceMode::Nothing));
+        ((one.hash, one.events) != (two.hash, two.events)).then(|| schedule.on_one_line())
+    });
+    let differing = Vec::from_iter(differing.into_iter().flatten());
+    assert!(differing.is_empty(), "these schedules do not repeat:\n{}", differing.join("\n"));
+    println!("{} schedules have repeated their runs", schedules.len());
+}
+
 /// Plays one schedule, pasted (`make sim SCHEDULE='seed 17; 3000 ms: kill B1 for 40 ms'`) or from a file.
 #[test]
 fn test_one_schedule() {

@@ -13,7 +13,7 @@ mod order;
 mod producer;
 pub mod proxied_producer;
 pub mod proxy;
-mod seeds;
+pub mod seeds;
 
 pub use link::{Call, GrpcFrame};
 pub use order::{FIRST_NUMBER, Tally};

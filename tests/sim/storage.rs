@@ -42,6 +42,7 @@ struct RunResult {
 }
 
 fn live(seed: u64, flaw: Option<PlantedBug>) -> RunResult {
+    node::random::simulate(seed);
     let mut life = StoreRun::new(seed, flaw);
     let violation = life.live();
     RunResult { violation, hash: life.hash, counts: life.counts, trace: life.trace }

@@ -171,7 +171,7 @@ impl World {
 
     fn new(mut rng: Rng, profile: Profile, mutant: Option<Mutant>, telling: TraceMode) -> World {
         // The brokers draw from it, for example the queue that a pop begins with.
-        fastrand::seed(0);
+        node::random::simulate(0);
         let nodes = profile.nodes();
         let (controllers, brokers, clients) = (profile.controllers, profile.brokers(), profile.sets * profile.clients);
         let name = |kind: &str, count: usize| (1..=count).map(|it| format!("{kind}{it}")).collect::<Vec<_>>();

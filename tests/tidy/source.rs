@@ -140,3 +140,32 @@ fn no_machine_paths_are_written_down() {
     }
     assert_none(findings);
 }
+
+/// Without `biased`, tokio tries the branches in an order that no seed determines.
+#[test]
+fn each_select_that_the_simulation_runs_is_biased() {
+    const NOT_SIMULATED: [&str; 11] = [
+        "broker/ha/src/controllers/addresses.rs",
+        "broker/ha/src/links/",
+        "broker/ha/src/replication.rs",
+        "broker/ha/src/server.rs",
+        "broker/src/disk/scrubber.rs",
+        "broker/src/lib.rs",
+        "broker/src/peers/registration.rs",
+        "controller/src/lib.rs",
+        "controller/src/raft/transport.rs",
+        "/tests/",
+        "tests.rs",
+    ];
+    let mut findings = Vec::new();
+    for path in ["broker", "controller"].into_iter().flat_map(|folder| files(&root().join(folder), ".rs")) {
+        let (name, text) = (name(&path).to_string(), read(&path));
+        let is_biased = |rest: &str| {
+            rest.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with("//")) == Some("biased;")
+        };
+        if !NOT_SIMULATED.iter().any(|part| name.contains(part)) && !text.split("select! {").skip(1).all(is_biased) {
+            findings.push(format!("{name}: begin each `select!` with `biased;`"));
+        }
+    }
+    assert_none(findings);
+}

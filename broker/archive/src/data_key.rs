@@ -18,6 +18,7 @@ pub(crate) type KeyId = [u8; ID_SIZE];
 pub(crate) struct DataKey([u8; SIZE]);
 
 impl DataKey {
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     pub(crate) fn random() -> DataKey {
         DataKey(rand::random())
     }
@@ -42,6 +43,7 @@ impl DataKey {
     }
 
     /// Appends the encrypted content to `out`.
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     pub(crate) fn encrypt(&self, name: &str, content: &[u8], out: &mut Vec<u8>) {
         let nonce: [u8; NONCE_LEN] = rand::random();
         out.extend(self.id().into_iter().chain(nonce));

@@ -81,7 +81,7 @@ impl History {
 
     /// An id that begins with `time`, so that operators can tell their histories apart.
     pub fn new_id(time: &str) -> String {
-        format!("{time}-{:08x}", rand::random::<u32>())
+        format!("{time}-{:08x}", node::random::id() as u32)
     }
 
     /// The histories of a set that have a point.

@@ -25,6 +25,11 @@
 //!
 //! This crate does not look into the tables. The broker encodes them, and makes a store of them again.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the simulation does not run these tests")
+)]
+
 mod bucket;
 mod data_key;
 mod envelope;

@@ -22,6 +22,7 @@ pub struct Secrets {
 
 impl Secrets {
     /// Only [`Secrets::decrypt`] with the same `name` reads the result.
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     pub(crate) fn encrypt(&self, name: &str, mut content: Vec<u8>) -> Vec<u8> {
         let salt: [u8; SALT_SIZE] = rand::random();
         let key = key(&self.current, &salt);

@@ -31,6 +31,7 @@ pub struct Catalog {
 
 impl Catalog {
     /// Loads the tables, and starts the writer thread.
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     pub fn open(options: CatalogOptions) -> Result<Catalog, FileError> {
         let (catalog, writer) = Catalog::load(options)?;
         std::thread::Builder::new()

@@ -19,6 +19,11 @@
 //! - [`sync`] has the request with which slaves copy the tables.
 //! - `files` writes RocketMQ's JSON files and their journals, and deals with damaged ones.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the simulation does not run these tests")
+)]
+
 pub mod declaration;
 mod error;
 mod files;

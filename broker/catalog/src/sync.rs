@@ -165,6 +165,7 @@ impl SyncBody {
     }
 
     /// Takes the shared secret out. Whoever reads it on the network could sign for every server.
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     pub fn hide_secret(&mut self, secret: &str) {
         let users = self.directory.iter().flat_map(|it| it.users(""));
         self.users_with_secret = users.filter(|it| it.password == secret).map(|it| it.name.clone()).collect();

@@ -5,6 +5,8 @@
 //! connection are stored in their order, so the master passes over as many records as a repeat has earlier twins. If
 //! one of those was not stored, the send may be stored twice, but it is never dropped.
 
+#![expect(clippy::disallowed_types, reason = "only for look-ups")]
+
 use foldhash::quality::FixedState;
 use proto::code::request;
 use proto::message::Identity;

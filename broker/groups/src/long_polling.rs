@@ -9,7 +9,7 @@
 
 use parking_lot::Mutex;
 use queues::Grown;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{self, BTreeMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -42,13 +42,14 @@ pub struct LongPolling {
 type WaitKey = (i64, u64);
 
 #[derive(Default)]
+#[expect(clippy::disallowed_types, reason = "only wakes follow their order, and the simulation sorts those")]
 struct WaitingPulls {
     /// The waiting pulls of each queue. A queue without pulls has no entry.
-    waiting: HashMap<Queue, BTreeMap<WaitKey, oneshot::Sender<()>>>,
+    waiting: collections::HashMap<Queue, BTreeMap<WaitKey, oneshot::Sender<()>>>,
     /// How many pulls wait on each connection.
-    of_connection: HashMap<u64, usize>,
+    of_connection: collections::HashMap<u64, usize>,
     /// The newest pull of each reader. Its sender is dropped when a newer one comes.
-    newest: HashMap<PullSource, (u64, oneshot::Sender<()>)>,
+    newest: collections::HashMap<PullSource, (u64, oneshot::Sender<()>)>,
     next_id: u64,
 }
 

@@ -430,7 +430,7 @@ impl Pull {
         groups.retry_readers.pulls(&self.request.group, &self.topic);
         // Before the read: queues that are complete afterwards may have lacked the consumer's offset during it.
         let (authority, view) = standing(replica);
-        let began = std::time::Instant::now();
+        let began = Instant::now();
         let others = OtherMembers::of(groups, self.caller.id(), &self.request.group, &self.topic, &self.filter);
         let mut found = others.read(&self.filter, offset, |filter| {
             let own = OwnRetries { filter, topic: &self.topic, group: &self.request.group };

@@ -28,10 +28,10 @@ use crate::replica::sync_state_set::ProposalOutcome;
 use crate::replica_addresses::{Kind, Known, OtherReplicas, resolved};
 use crate::shared::Shared;
 use crate::{Acknowledgement, HaConfig, HaError, Loss, MasterAddress};
-use futures_util::future::join_all;
 use group::Group;
 use node::clock::monotonic_ms;
 use node::remoting::{CallError, Client};
+use node::task::join_all;
 use parking_lot::Mutex;
 use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
@@ -41,8 +41,9 @@ use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 /// Longest wait for one answer. RocketMQ's brokers use the same timeout.

@@ -1,6 +1,7 @@
 //! Decides when the log warns of a failure that repeats several times a second.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// When something began to fail, and when the log last warned of it. A new value stands for no failure.
 #[derive(Debug)]

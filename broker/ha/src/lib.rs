@@ -15,6 +15,11 @@
 //! - `role_requests` has the tasks that ask for id and role, and send heartbeats. The simulation runs them, too.
 //! - `controllers` talks to the controllers.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the simulation does not run these tests")
+)]
+
 pub mod links;
 pub mod pending_acks;
 pub mod replica;

@@ -1,14 +1,16 @@
 //! The replicas of a broker set, as the nameservers know them.
 
+#![expect(clippy::disallowed_types, reason = "the simulation does not run this")]
+
 use crate::master_settings::{ANSWER as SETTINGS, MasterMismatch, MasterSettings, QUICK_ANSWER};
 use crate::replica::epochs::EpochHistory;
 use crate::replica::slave::COMPARED_BYTES;
 use crate::shared::Shared;
 use crate::{HaConfig, HaError};
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use node::remoting::Client;
+use node::task::join_all;
 use proto::body::{EpochEntryCache, GetBrokerMemberGroupResponseBody};
 use proto::code::{request, response};
 use proto::ha::EpochEntry;

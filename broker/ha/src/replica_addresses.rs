@@ -1,6 +1,6 @@
 //! Where the other replicas of the set are, whether the controllers or the nameservers have told it.
 
-use futures_util::future::join_all;
+use node::task::join_all;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;

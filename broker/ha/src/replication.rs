@@ -128,7 +128,7 @@ impl Replication {
         let roles = match fixed_role {
             Some(role) => RoleSource::Fixed(Arc::new(FixedRoles::new(config.clone(), role, own_client))),
             None => {
-                let boot_id = format!("{:016x}", rand::random::<u64>());
+                let boot_id = format!("{:016x}", node::random::id());
                 let controllers = Controllers::new(config.clone(), own_client, boot_id, format_version.clone());
                 RoleSource::Controllers(Arc::new(controllers))
             }
@@ -578,7 +578,7 @@ impl Replication {
         }
         let threads = std::mem::take(&mut *self.threads.lock());
         let ended = move || threads.into_iter().for_each(|it| drop(it.join()));
-        let _panicked = tokio::task::spawn_blocking(ended).await;
+        let _panicked = node::task::blocking(ended).await;
     }
 }
 
@@ -680,6 +680,7 @@ fn complete_writes(shared: &Shared, end: CancellationToken) {
 }
 
 /// Refuses writes as soon as the process is asked to stop. Connections stay open until [`Replication::shutdown`].
+#[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
 fn close_gate_on(stop: CancellationToken, end: CancellationToken, shared: Arc<Shared>) {
     tokio::spawn(async move {
         tokio::select! {
@@ -693,6 +694,7 @@ fn close_gate_on(stop: CancellationToken, end: CancellationToken, shared: Arc<Sh
 }
 
 /// Starts the replication thread, which runs the replica and all HA connections. The listener ends with it.
+#[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
 fn spawn(
     server: Server,
     replica: Replica,
@@ -716,6 +718,7 @@ fn spawn(
 }
 
 /// Starts the listener's thread. The threads that serve messages interrupt it.
+#[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
 fn listen(
     listener: Arc<Listener>,
     socket: std::net::TcpListener,

@@ -14,8 +14,8 @@ use crate::replica::sync_state_set::CommittedSet;
 use crate::replica_addresses::{Kind, Known, OtherReplicas, resolved};
 use crate::{FixedRole, HaConfig, HaError, MasterAddress};
 use anyhow::Context;
-use futures_util::future::join_all;
 use node::remoting::{CallError, Client};
+use node::task::join_all;
 use parking_lot::Mutex;
 use proto::body::KvTable;
 use proto::code::request;
@@ -23,7 +23,8 @@ use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, MASTER_ID, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use tracing::warn;
 
 /// The epoch of all fixed roles.

@@ -193,6 +193,7 @@ impl ReplicaEnvironment for Server {
         self.listener.close_link(link, why);
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
     fn follow(&mut self, epoch: Epoch, master: crate::MasterAddress) {
         if master.address.is_empty() {
             // No nameserver has named the master yet. The search for it has a warning of its own.

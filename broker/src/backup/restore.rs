@@ -26,8 +26,9 @@ use proto::release::LOWEST_VERSION;
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use store::{AgeOf, Store, StoreConfig, StoreThreads};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// A quiet set has many small chunks.

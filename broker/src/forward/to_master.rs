@@ -18,8 +18,9 @@ use proto::remoting::{Frame, MAX_FRAME};
 use proto::{Epoch, MASTER_ID, Millis};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 
 /// Longest wait for the answer of a master that the controllers do not vouch for.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);

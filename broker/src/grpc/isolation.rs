@@ -3,9 +3,9 @@
 
 use crate::forward::call_master;
 use crate::server::Server;
-use futures_util::future::join_all;
 use ha::Role;
 use node::remoting::Client;
+use node::task::join_all;
 use proto::code::request;
 use proto::remoting::Frame;
 use std::time::Duration;

@@ -5,9 +5,9 @@
 //! connection that lasts as long as the session. For the master this is a client like any other.
 
 use super::session::Session;
-use futures_util::future::join_all;
 use ha::Role;
 use node::remoting::ClientConnection;
+use node::task::join_all;
 use proto::body::{ConsumerData, HeartbeatData, ProducerData};
 use proto::code::request;
 use proto::forward::ForwardHeader;

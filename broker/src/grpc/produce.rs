@@ -25,7 +25,8 @@ use proto::message::{parse_offset_message_id, sys_flag};
 use proto::timer::RecallHandle;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use transactions::{CommitOrRollback, TransactionEnd};
 
 /// For so long a set without a master still gets the repeats of its messages, where they are to be stored once. An SDK

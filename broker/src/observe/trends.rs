@@ -12,7 +12,8 @@ use config::disk_space;
 use node::clock::wall_ms;
 use proto::body::{TREND_PERIOD_MS, TrendSample};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// A look at all groups is followed by a pause that is so many times as long.

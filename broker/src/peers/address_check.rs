@@ -4,9 +4,9 @@
 //! the other broker accepts their connections. So the replica asks at its own addresses, and reports in its heartbeats.
 
 use crate::server::Server;
-use futures_util::future::join_all;
 use messaging::Broker;
 use node::remoting::{CallError, Client};
+use node::task::join_all;
 use parking_lot::Mutex;
 use proto::acl::is_refusal;
 use proto::body::KvTable;

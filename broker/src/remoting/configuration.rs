@@ -66,7 +66,7 @@ async fn change(server: Arc<Server>, command: Frame) -> HandledNow {
         return Ok(success().with_body(notes.join("; ")));
     };
     let path = file.display().to_string();
-    let written = tokio::task::spawn_blocking(move || write_settings(&file, &settings)).await;
+    let written = node::task::blocking(move || write_settings(&file, &settings)).await;
     match written.map_err(std::io::Error::other).and_then(|it| it) {
         Ok(()) => {}
         // A ConfigMap is read-only.

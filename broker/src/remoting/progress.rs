@@ -13,11 +13,11 @@ use crate::wire::{Handled, HandledNow, header, json, later, refusal, refuse, suc
 use catalog::{Catalog, NotReplicated};
 use config::error::{group_missing, topic_missing};
 use config::quotas::LongWork;
-use futures_util::future::join_all;
 use groups::clients::Client;
 use groups::{GroupQueue, existing_group};
 use messaging::Broker;
 use node::remoting::Connection;
+use node::task::join_all;
 use proto::body::{
     GetConsumerStatusBody, QueryCorrectionOffsetBody, QueueOffsets, ResetOffsetBody, ResetOffsetBodyForC, SkipReason,
 };

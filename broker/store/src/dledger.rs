@@ -62,6 +62,7 @@ struct DataFile {
 
 /// Converts the log in `from`, a folder such as `dledger-n0`. This takes as much time and space as a copy. Fails if the
 /// log cannot be read, and when `is_stopped` returns true.
+#[expect(clippy::disallowed_methods, reason = "only for the progress in the log")]
 pub fn convert(
     config: StoreConfig,
     from: &Path,

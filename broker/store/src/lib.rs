@@ -15,6 +15,11 @@
 //! - `sync` has the locks and positions that threads share, so that tests can try the orders of their steps.
 //! - `dledger` carries the messages of RocketMQ's DLedger over, and `migrate` reads stores of earlier formats.
 
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the simulation does not run these tests")
+)]
+
 mod disk;
 pub mod dledger;
 mod index;
@@ -397,6 +402,7 @@ impl StoreThreads {
         saved.and_then(|()| self.release())
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     fn start_threads(&self) -> Result<(), StoreError> {
         let loops: [(&str, ThreadLoop); 6] = [
             ("store-dispatch", Store::run_dispatch),

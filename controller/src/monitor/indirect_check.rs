@@ -1,8 +1,8 @@
 //! Asks the other controllers, and the slaves of a suspected master, whether they hear a broker (Baton's 31012).
 
 use crate::liveness::{IndirectHeartbeat, Inquiry, Testimony};
-use futures_util::future::join_all;
 use node::remoting::Client;
+use node::task::join_all;
 use proto::BrokerId;
 use proto::code::{request, response};
 use proto::header::{BatonLastHeartbeatRequest, BatonLastHeartbeatResponse};

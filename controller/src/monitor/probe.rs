@@ -1,5 +1,7 @@
 //! Checks whether a process listens at an address, by connecting and closing at once (S6).
 
+#![expect(clippy::disallowed_types, reason = "the simulation does not run this")]
+
 use crate::liveness::Probed;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;

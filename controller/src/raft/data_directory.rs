@@ -18,7 +18,6 @@ use database::{Change, Database, DatabaseError, Engine};
 use protobuf::Message;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 
 const IDENTITY: &[u8] = b"m/identity";
@@ -59,14 +58,14 @@ impl Identity {
             self_id: self_id.to_owned(),
             peers: peers.to_vec(),
             joined_as: None,
-            directory: RandomState::new().hash_one((self_id, node::clock::wall_ms())),
+            directory: node::random::id(),
         }
     }
 
     /// The identity of a controller that begins a group with the state of an earlier one. Groups differ by their
     /// founders, and the same controller may have begun the earlier one. So the founder's name gets a random suffix.
     pub(super) fn of_new_group(group: &str, self_id: &str, raft_id: u64) -> Identity {
-        let founder = format!("{self_id}#{:08x}", RandomState::new().hash_one(self_id) as u32);
+        let founder = format!("{self_id}#{:08x}", node::random::id() as u32);
         Identity { joined_as: Some(raft_id), ..Identity::new(group, self_id, &[founder]) }
     }
 

@@ -8,6 +8,8 @@
 //! This controller connects only to addresses from its own file and of members, never to one that a caller names. It
 //! recognizes a controller that it has heard before by its directory, a number that only members are told.
 
+#![expect(clippy::disallowed_types, reason = "the simulation does not run this")]
+
 use super::peer_connector::{self, PeerConnector};
 use super::thread::Recognition;
 use super::{Hello, Identity, LogLoss, Raft};

@@ -7,8 +7,8 @@
 use super::peer_check::ask;
 use super::{DataDirectory, Identity, PeerConnector, Raft};
 use database::Engine;
-use futures_util::future::join_all;
 use node::log_limiter::LogLimiter;
+use node::task::join_all;
 use proto::raft_transport::IdentifyRequest;
 use std::path::PathBuf;
 use std::time::Duration;

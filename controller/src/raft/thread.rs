@@ -275,6 +275,7 @@ impl<D: Disk> Driver<D> {
         ended.err().map(|it| format!("{it:#}"))
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     fn serve(&mut self, inputs: &Receiver<Input>, last_round: &AtomicU64) -> anyhow::Result<()> {
         self.next_tick = monotonic_ms() + self.tick;
         loop {

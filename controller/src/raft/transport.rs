@@ -219,6 +219,7 @@ impl RefusalLog {
 }
 
 impl Peer {
+    #[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
     async fn run(self, mut messages: mpsc::Receiver<Message>) {
         let mut backoff = BACKOFF_FIRST;
         loop {
@@ -245,6 +246,7 @@ impl Peer {
         }
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
     async fn pump(&self, mut client: Client, messages: &mut mpsc::Receiver<Message>) -> StreamEnd {
         let (stream, body) = mpsc::channel(STREAM);
         let (id, address) = (self.id, self.address.clone());
@@ -378,6 +380,7 @@ struct Inbox {
 
 #[tonic::async_trait]
 impl RaftTransport for Inbox {
+    #[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
     async fn send(&self, request: Request<Streaming<Envelope>>) -> Result<Response<Closed>, Status> {
         let is_ours = peer_connector::check_receiver(&request, self.identity.raft_id());
         let limit = request.extensions().get::<HttpLimit>().cloned();
@@ -490,6 +493,7 @@ impl Inbox {
     }
 
     /// Checks who opens a stream. `is_ours` says whether its signature is meant for this controller.
+    #[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
     async fn check(&self, envelope: &Envelope, is_ours: Result<(), Status>) -> Result<(), Status> {
         self.check_group(&envelope.group)?;
         let Some(hello) = &envelope.hello else {

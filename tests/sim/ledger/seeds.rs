@@ -13,7 +13,7 @@ const SEEDS: u64 = 4;
 const FAULTS_UNTIL_MS: u64 = 200_000;
 
 /// One fault at a time, and between them files expire on all replicas. The odd seeds have packs.
-fn schedule(seed: u64) -> Schedule {
+pub fn schedule(seed: u64) -> Schedule {
     let mut rng = Rng::new(seed);
     let setting = if seed.is_multiple_of(2) { "ledger" } else { "packs" };
     let mut text = format!("{setting}; network {seed}; calm at {FAULTS_UNTIL_MS} ms");

@@ -12,7 +12,7 @@ const SEEDS: u64 = 6;
 const FAULTS_UNTIL_MS: u64 = 90_000;
 
 /// Restarts, hangs and switchovers of masters and slaves, and sets that are down as a whole.
-fn schedule(seed: u64) -> Schedule {
+pub fn schedule(seed: u64) -> Schedule {
     let mut rng = Rng::new(seed);
     let mut text = format!("fifo; network {seed}; calm at {FAULTS_UNTIL_MS} ms");
     let mut at = 8_000 + rng.below(8_000);

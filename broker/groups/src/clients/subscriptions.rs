@@ -3,12 +3,12 @@
 use super::{MOST_IN_ALL, MOST_SUBSCRIBED, ORDINARY};
 use crate::filter::COMPILED_SIZE;
 use crate::filter::subscription::{SQL92, SqlExpression, TagFilter, is_tag};
+use node::random::keyed_hash;
 use proto::Millis;
 use proto::body::{ConsumerData, SubscriptionData};
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 /// The bytes that all subscriptions take together.
 #[derive(Clone, Debug, Default)]
@@ -78,18 +78,15 @@ impl Subscription {
     }
 }
 
-/// Clients do not know this key, so they cannot make different subscriptions look the same.
-static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-
 /// Like [`choice`], for all subscriptions of a member.
 pub(super) fn choices(all: &Subscriptions) -> u64 {
-    all.iter().fold(0, |hash, (topic, it)| KEY.hash_one((hash, topic, it.to.choice)))
+    all.iter().fold(0, |hash, (topic, it)| keyed_hash((hash, topic, it.to.choice)))
 }
 
 /// A keyed hash of what a subscription chooses. Thousands of members may each have thousands of tags to compare.
 fn choice(data: &SubscriptionData) -> u64 {
     let expression = data.tags_set.is_empty().then_some(&data.sub_string);
-    KEY.hash_one((is_tag(Some(&data.expression_type)), &data.tags_set, expression))
+    keyed_hash((is_tag(Some(&data.expression_type)), &data.tags_set, expression))
 }
 
 impl Drop for Subscription {

@@ -5,8 +5,8 @@
 //!
 //! If the controllers say that they are more than that, the broker also uses the addresses that they name.
 
-use futures_util::future::join_all;
 use node::resolver::{self, hosts};
+use node::task::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

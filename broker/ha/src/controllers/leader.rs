@@ -1,11 +1,13 @@
 //! Finds the leader of the controllers.
 
+#![expect(clippy::disallowed_types, reason = "the simulation does not run this")]
+
 use super::addresses::address_of;
 use super::group::{Group, NamedLeader};
 use super::{Controllers, FIND_TIMEOUT, RequestError};
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use node::task::join_all;
 use proto::code::{request, response};
 use proto::header::GetMetadataInfoResponse;
 use proto::remoting::Frame;

@@ -8,6 +8,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::CancellationToken;
 
 /// Starts the thread. Tasks that are spawned on the handle run until `end` is cancelled, and are dropped then.
+#[expect(clippy::disallowed_methods, reason = "the simulation does not run this")]
 pub(crate) fn start(end: CancellationToken) -> std::io::Result<(Handle, JoinHandle<()>)> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let handle = runtime.handle().clone();

@@ -32,12 +32,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use store::{LogSlice, Store};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -461,7 +462,7 @@ impl ReadAhead {
         if !is_checked && store.may_be_on_disk_only(from) {
             let (store, next) = (store.clone(), self.next_message);
             let check = move || preemptible(|| store.check_for_slave(next, from, size));
-            self.next_message = tokio::task::spawn_blocking(check).await??;
+            self.next_message = node::task::blocking(check).await??;
             self.checked = (from, size);
         }
         Ok(())

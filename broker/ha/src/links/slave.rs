@@ -33,11 +33,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use store::{Store, StoreError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::either::Either;
 use tracing::{error, info, warn};
 
@@ -268,6 +269,7 @@ impl MasterLink {
     }
 
     /// Copies the log until the connection ends, which is always an error.
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     async fn copy(&self, slave: &mut SlaveSession, stream: Stream) -> anyhow::Result<std::convert::Infallible> {
         let mut buf = BytesMut::with_capacity(READ_BUFFER);
         let mut flushed = self.shared.store.watch_flushed();

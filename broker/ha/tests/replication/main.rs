@@ -1,6 +1,8 @@
 //! Replication with real stores, real sockets and a small fake controller: failover, diverged logs, changes of role in
 //! both directions, and a RocketMQ slave.
 
+#![expect(clippy::disallowed_methods, reason = "these tests have a store, sockets and real time, and no broker")]
+
 mod cluster;
 mod fixed_roles;
 mod heartbeats;

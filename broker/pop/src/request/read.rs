@@ -23,7 +23,7 @@ use queues::{GetResult, MessageFilter, PopPermit, Queues, ReadLimit, Replica};
 use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
+use tokio::time::Instant;
 
 /// Reads of one pop that may find only unwanted messages. Then other requests get their turn.
 const MOST_VAIN_READS: usize = 16;

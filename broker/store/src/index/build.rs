@@ -63,6 +63,7 @@ impl Store {
     }
 
     /// The loop of the index thread.
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     pub(crate) fn run_index(&self) {
         self.wakes.index.register_thread();
         while let Some(index) = &self.index
@@ -94,6 +95,7 @@ impl Store {
         }
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     fn wait_for_round(&self, index: &Index) {
         let (indexed, deadline) = (index.end(), Instant::now() + ROUND_INTERVAL);
         loop {

@@ -30,7 +30,7 @@ const BACKLOG_BYTES: Offset = 16 << 20;
 /// A slave's replication thread makes a flush of up to so many bytes itself. The socket has room for as many more.
 const SMALL_FLUSH: Offset = 256 << 10;
 /// It does not after a flush that has taken so long, because it also carries out changes of role.
-const SLOW_FLUSH: Duration = Duration::from_millis(10);
+const SLOW_FLUSH_MS: u64 = 10;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// While the log grows by so many bytes between two checkpoints, the next one follows at once. A start after a crash
 /// verifies and writes again all that is behind the last one.
@@ -67,6 +67,7 @@ impl CheckpointLock {
 
 impl Store {
     /// The loop of the flush thread. One flush serves everything appended before it began.
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     pub(crate) fn run_flush(&self) {
         self.wakes.flush.register_thread();
         let mut last = Instant::now();
@@ -130,7 +131,7 @@ impl Store {
     }
 
     fn flush_to(&self, end: Offset) {
-        let (began, has_work) = (Instant::now(), self.log.flushed() < end);
+        let (began, has_work) = (node::clock::monotonic_ms(), self.log.flushed() < end);
         if let Err(error) = self.log.flush_to(end) {
             self.fail(format!(
                 "{}: flush failed: {error}; restart the broker once the disk works",
@@ -138,7 +139,7 @@ impl Store {
             ));
         }
         if has_work {
-            self.health.flushes_slowly.store(began.elapsed() >= SLOW_FLUSH, Ordering::Relaxed);
+            self.health.flushes_slowly.store(node::clock::monotonic_ms() >= began + SLOW_FLUSH_MS, Ordering::Relaxed);
         }
         if self.confirms_by_flush() {
             self.wakes.dispatch.wake();
@@ -180,6 +181,7 @@ impl Store {
         }
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the simulation takes these steps itself, without threads")]
     pub(crate) fn run_checkpoint(&self) {
         self.wakes.checkpoint.register_thread();
         let (mut pause, mut aging) = (CHECKPOINT_INTERVAL, self.begin_aging(monotonic_ms()));

@@ -5,6 +5,7 @@ use crate::queues::topic_limits::TopicLimits;
 use proto::message::{Record, sys_flag};
 use std::sync::Arc;
 
+#[expect(clippy::disallowed_types, reason = "`all` sorts")]
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
 /// The queue offset of the next message of each queue, counting messages that consumers do not see yet.
@@ -62,7 +63,10 @@ impl QueueOffsets {
     }
 
     pub fn all(&self) -> impl Iterator<Item = (&str, i32, i64)> {
-        self.0.iter().flat_map(|(topic, queues)| queues.iter().map(|(id, next)| (&**topic, *id, *next)))
+        let all = self.0.iter().flat_map(|(topic, queues)| queues.iter().map(|(id, next)| (&**topic, *id, *next)));
+        let mut all = Vec::from_iter(all);
+        all.sort_unstable();
+        all.into_iter()
     }
 }
 

@@ -23,7 +23,6 @@ use crate::recovery::provenance::{Identity, Provenance};
 use crate::{StoreConfig, StoreError};
 use proto::Offset;
 use proto::queue_entry::{QueueEntry, SIZE};
-use std::hash::{BuildHasher, Hasher};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -91,8 +90,7 @@ pub(crate) fn carried_over(root: &Path) -> Option<Offset> {
 }
 
 fn new_id() -> String {
-    let random = || std::hash::RandomState::new().build_hasher().finish();
-    format!("{:016x}{:016x}", random(), random())
+    format!("{:016x}{:016x}", node::random::id(), node::random::id())
 }
 
 fn read_identity(path: &Path) -> Result<Option<Identity>, StoreError> {

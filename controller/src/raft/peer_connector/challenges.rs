@@ -20,6 +20,7 @@ pub(super) struct Challenges {
 }
 
 impl Default for Challenges {
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     fn default() -> Challenges {
         Challenges { key: signature::text(rand::random()), used: Mutex::default() }
     }
@@ -27,6 +28,7 @@ impl Default for Challenges {
 
 impl Challenges {
     /// Makes a challenge. Its hexadecimal text has the time, a nonce, and the proof that it was made here.
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     pub(super) fn make(&self, now: Millis) -> String {
         let nonce: [u8; NONCE_SIZE] = rand::random();
         let made = now.to_be_bytes();

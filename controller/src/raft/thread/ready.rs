@@ -13,6 +13,7 @@ use std::time::Instant;
 use tracing::info;
 
 impl<D: Disk> Driver<D> {
+    #[expect(clippy::disallowed_methods, reason = "only for a metric")]
     pub(super) fn on_ready(&mut self) -> anyhow::Result<()> {
         let mut ready = self.node.ready();
         self.send(ready.take_messages());

@@ -173,6 +173,7 @@ impl SlaveLink {
     }
 
     /// Returns the secret with which the slave has signed.
+    #[expect(clippy::disallowed_methods, reason = "a key or nonce must not repeat, and the simulation has no secret")]
     async fn ask_signature(
         &self,
         secret: &Secret,
