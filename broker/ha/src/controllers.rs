@@ -28,21 +28,22 @@ use crate::replica::sync_state_set::ProposalOutcome;
 use crate::replica_addresses::{Kind, Known, OtherReplicas, resolved};
 use crate::shared::Shared;
 use crate::{Acknowledgement, HaConfig, HaError, Loss, MasterAddress};
-use futures_util::future::join_all;
 use group::Group;
 use node::clock::monotonic_ms;
 use node::remoting::{CallError, Client};
+use node::task::join_all;
 use parking_lot::Mutex;
 use proto::body::{BrokerReplicasInfo, KvTable, ReplicaIdentity, ReplicasInfo, SyncStateSet};
 use proto::code::{request, response};
 use proto::header::*;
-use proto::release::{DERIVED_MINIMUM_FORMAT, FormatVersion, Release, format_version_in, with_format_version};
+use proto::release::{FormatVersion, LOWEST_VERSION, Release, format_version_in, with_format_version};
 use proto::remoting::Frame;
 use proto::{BrokerId, Epoch, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 /// Longest wait for one answer. RocketMQ's brokers use the same timeout.
@@ -664,7 +665,7 @@ impl Controllers {
     }
 
     fn reported_minimum(&self) -> i32 {
-        let is_derived = self.config.derives_minimum && *self.format_version.borrow() >= DERIVED_MINIMUM_FORMAT;
+        let is_derived = self.config.derives_minimum && *self.format_version.borrow() >= LOWEST_VERSION;
         if is_derived { DERIVED_MINIMUM } else { self.config.min_in_sync_replicas as i32 }
     }
 
