@@ -75,7 +75,7 @@ impl Fixture {
         let consumer =
             ConsumerData { group_name: "G".into(), subscription_data_set: vec![subscription], ..Default::default() };
         let (id, address) = (format!("c{connection}").into(), format!("10.0.0.{connection}:4000").into());
-        let client = Client { id, address, language: "JAVA", version: 0, user: "".into(), seen: 0 };
+        let client = Client { id, address, language: "JAVA", version: 0, principal: Arc::default(), seen: 0 };
         self.groups.clients().register_consumer(&consumer, connection, client, HeartbeatForm::Full { fingerprint: 0 });
     }
 

@@ -20,7 +20,7 @@ const KEY: (&str, &str) = (UNIQ_KEY, "k");
 struct NoProducers;
 
 impl Producers for NoProducers {
-    fn may_write(&self, _: &Settings, _: ConnectionId, _: &str, _: &str) -> bool {
+    fn may_write(&self, _: &Settings, _: ConnectionId, _: &auth::Principal, _: &str) -> bool {
         false
     }
 

@@ -20,7 +20,7 @@ use tempfile::tempdir;
 struct Checks(Mutex<VecDeque<CheckRequest>>);
 
 impl Producers for Checks {
-    fn may_write(&self, _: &Settings, _: ConnectionId, _: &str, _: &str) -> bool {
+    fn may_write(&self, _: &Settings, _: ConnectionId, _: &auth::Principal, _: &str) -> bool {
         true
     }
 
@@ -60,7 +60,7 @@ impl Fixture {
 
     fn connect_producer(&self) {
         let (id, address) = ("p1".into(), "10.0.0.1:4000".into());
-        let client = Client { id, address, language: "JAVA", version: 0, user: "".into(), seen: 0 };
+        let client = Client { id, address, language: "JAVA", version: 0, principal: Arc::default(), seen: 0 };
         self.transactions.groups.clients().register_producer("PG", 1, client);
     }
 
