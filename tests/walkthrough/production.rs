@@ -253,6 +253,8 @@ fn one_host_is_set_up_in_a_folder_restarts_its_nameserver_and_stops_in_order() {
     host.types("mqadmin updateTopic -t orders");
     host.until("mqadmin sendMessage -t orders -p first", |said| said.contains("SEND_OK"));
     assert_eq!(host.types("find node -type f -perm /077").trim(), "node/ca.pem");
+    // The two servers share the secret's file, and each closes its connections when it finds a retired secret there.
+    host.types("for round in $(seq 40); do baton rotate-secret; done");
     host.types("kill -9 $(pgrep -P $(jobs -p %1) -f ^mqnamesrv)");
     host.until("cat node.log", |said| said.contains("mqnamesrv has died"));
     host.until("mqadmin sendMessage -t orders -p second || true", |said| said.contains("SEND_OK"));

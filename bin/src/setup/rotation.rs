@@ -20,7 +20,12 @@ pub async fn rotate_secret() -> anyhow::Result<()> {
     for step in [Step::Accept, Step::Use, Step::Retire] {
         let (admin, change) = (connect(&profile, &secret)?, SecretChange { step, secret: new.clone() });
         for server in &servers {
-            let taken = admin.succeed(server, change.request()).await;
+            // A server that shares the secret's file with another one may find the step there first, and then ends its
+            // connections. Repeating a step changes nothing.
+            let taken = match admin.succeed(server, change.request()).await {
+                Err(_) => connect(&profile, &secret)?.succeed(server, change.request()).await,
+                taken => taken,
+            };
             taken
                 .context("the change is not finished, and the cluster works meanwhile; run this again to finish it")?;
         }
