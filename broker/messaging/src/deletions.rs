@@ -11,7 +11,7 @@
 //! also names where the log ended, and the messages behind that stay.
 //!
 //! Messages that wait for the topic stay in their system topics. When they are due ([`timers::is_orphan`]) they are
-//! dropped, or [parked](crate::waiting::parked) while the deletion can be undone.
+//! dropped, or [parked](timers::parked) while the deletion can be undone.
 
 use crate::Broker;
 use catalog::declaration::deletion;
