@@ -315,7 +315,7 @@
   edits:
     - file: broker/groups/src/pull.rs
       sound: 'ReadAuthority::Slave'
-      faulty: 'master_authority(broker)'
+      faulty: 'master_authority(replica)'
 
 - name: TimersKeepAFullDiskFull
   what: timers that cannot be delivered keep a full disk full, whatever the operator sets
