@@ -25,7 +25,8 @@ use proto::message::{parse_offset_message_id, sys_flag};
 use proto::timer::RecallHandle;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use transactions::{CommitOrRollback, TransactionEnd};
 
 /// For so long a set without a master still gets the repeats of its messages, where they are to be stored once. An SDK
@@ -52,7 +53,7 @@ pub async fn send(arrival: Arrival, request: v2::SendMessageRequest) -> Result<v
     cluster
         .broker()
         .sends
-        .check_user_limits(&session.user, attempt, || [request.messages.len(), arrived])
+        .check_user_limits(&session.principal(), attempt, || [request.messages.len(), arrived])
         .map_err(status::of_error)?;
     let topic_type = cluster.topic_type(topic, &sets).await?;
     let mut messages = checked(&cluster.broker().replica.live(), topic, topic_type, request.messages)?;
