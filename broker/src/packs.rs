@@ -27,7 +27,7 @@ pub(crate) use shelves::Shelves;
 use crate::disk::retention::ClockLeaps;
 use crate::server::Server;
 use crate::stop::stopped;
-use catalog::{PackState, PackTable};
+use catalog::PackTable;
 use messaging::packs::listing;
 use node::log_limiter::LogLimiter;
 use node::remoting::Client;
@@ -106,7 +106,7 @@ impl Keeper {
     async fn secure(&mut self) -> anyhow::Result<()> {
         let Server { broker, shelves, .. } = &*self.server;
         let (table, promoted) = (broker.queues.pack_table(), broker.replica.promoted_ms());
-        broker.replication.report_packs(table.all().any(|it| it.state == PackState::Live));
+        listing::report(broker);
         if self.secured.0 != table || (self.secured.1 != promoted && !table.is_empty()) {
             self.secured = (listing::secure(broker).await?, promoted);
         }

@@ -59,6 +59,7 @@ impl Broker {
     /// Takes the tables over. Pops are served once the queues have caught up; sends do not wait for that.
     pub async fn promote(self: &Arc<Self>, epoch: Epoch, stop: &CancellationToken) {
         let Some(mastership) = self.replica.mastership().filter(|it| it.epoch == epoch) else { return };
+        crate::packs::listing::report(self);
         let revision = self.catalog.read(Progress::revision);
         // Fails only when the broker is stopping.
         let _ = self.catalog.become_master(epoch).await;

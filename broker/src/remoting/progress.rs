@@ -153,6 +153,7 @@ fn wanted_offsets(broker: &Broker, request: &ResetOffsetRequest) -> Result<Offse
     let ResetOffsetRequest { topic, group, timestamp, .. } = request;
     let config = settings_of(broker, topic).ok_or_else(|| refusal(topic_missing(topic)))?;
     existing_group(&broker.config, &broker.catalog.settings(), group).ok_or_else(|| refusal(group_missing(group)))?;
+    broker.replica.check_undeleted(&broker.catalog.settings(), topic).map_err(refusal)?;
     let bounds = |queue_id| broker.queues.get(topic, queue_id).bounds().unwrap_or((0, 0));
     let at_time = |queue_id| match *timestamp {
         ..0 => bounds(queue_id).1,

@@ -55,6 +55,7 @@ pub(super) fn offset_by_time(broker: &Arc<Broker>, command: &Frame) -> Handled {
     // `upper` is the message before the first newer one; 0 if all are newer.
     let upper = i64::from(boundary_type.is_some_and(|it| it.eq_ignore_ascii_case("upper")));
     let time = timestamp.saturating_add(upper);
+    broker.replica.check_undeleted(&broker.catalog.settings(), &topic).map_err(refusal)?;
     let queue = broker.queues.get(&topic, queue_id);
     let shown = queue.bounds().map_or(0, |_| queue.first_shown());
     let answer = move |first: i64| success().with_header(&OffsetResponse { offset: (first.max(shown) - upper).max(0) });

@@ -96,3 +96,9 @@ pub fn unneeded(broker: &Broker, now_ms: i64) -> Vec<Arc<Pack>> {
     }
     unneeded
 }
+
+/// Tells replication whether the set has packs that anybody may still read, also after an undeletion.
+pub fn report(broker: &Broker) {
+    let has_packs = broker.queues.pack_table().all().any(|pack| !matches!(pack.state, PackState::Dropped(_)));
+    broker.replication.report_packs(has_packs);
+}
