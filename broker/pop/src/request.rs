@@ -186,6 +186,12 @@ impl Pop {
             if popped.has_messages() {
                 return self.found(&pops.held, popped).await;
             }
+            // A successor without the group's first offsets would not keep the next messages for it (S13).
+            if popped.has_begun
+                && let Some(confirmation) = self.master.mastership.tables.confirmation()
+            {
+                confirmation.await?;
+            }
             if Instant::now() < self.deadline && self.request.poll_time > 0 {
                 break;
             }

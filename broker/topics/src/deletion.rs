@@ -88,7 +88,10 @@ fn snapshot(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
     lower(&mut kept, &unread.iter().map(|queue| (queue.queue_id, queue.offsets.start)).collect());
     lower(&mut kept, &settings.topics.holds().of(topic, wall_ms()));
     let owed = groups::owed(&topics.groups, &settings);
-    owed.iter().filter(|((of, _), _)| of == topic).for_each(|(_, offsets)| lower(&mut kept, offsets));
+    let owed = owed.iter().filter(|((of, _), _)| of == topic);
+    owed.clone().for_each(|(_, offsets)| lower(&mut kept, offsets));
+    // The topic's first message may be on its way to a queue that does not exist yet.
+    let is_owed = owed.count() > 0;
     if queues.has_packs(topic) {
         // The packs come back, and must have no hole behind them.
         kept.extend(queues.ids(topic).into_iter().map(|id| (id, 0)));
@@ -113,7 +116,7 @@ fn snapshot(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
         from: lacking_from.unwrap_or(log.deleted_below(topic).get()),
         first_unread: lacking_from.unwrap_or(positions.fold(log.dispatched_to(), LogOffset::min).get()),
         kept_until,
-        keeps_messages: !kept.is_empty() || has_timers || lacking_from.is_some(),
+        keeps_messages: !kept.is_empty() || is_owed || has_timers || lacking_from.is_some(),
         declared: None,
     };
     Some((deleted, unread.iter().map(|queue| queue.offsets.end - queue.offsets.start).sum()))

@@ -229,9 +229,16 @@ fn a_deletion_can_be_undone_although_its_master_had_yet_to_undo_the_one_before()
 }
 
 #[test]
+fn a_group_whose_first_pop_has_found_nothing_is_owed_messages_under_the_next_master() {
+    operations::play::<Simulated>("KillMaster; Send Orders Plain A; Delete Orders; Declare Orders Reserved");
+    operations::play::<Simulated>("KillMaster; Send Orders Plain A; Send Orders Plain A; Expire; Prune Payments");
+}
+
+#[test]
 fn a_command_holds_a_message_that_was_acknowledged_a_moment_ago() {
     operations::play::<Simulated>(
-        "Archive; Expire; Rewind Billing Payments; PruneGroup Shipping; Send Orders Plain A; DeleteGroup Billing; Expire",
+        "Archive; Expire; Rewind Billing Payments; PruneGroup Shipping; Send Orders Plain A; DeleteGroup Billing; \
+         Expire",
     );
 }
 

@@ -215,6 +215,10 @@ impl Model {
         }
     }
 
+    pub fn has_failed(&mut self, group: Group, id: Id) -> bool {
+        self.message(id).is_some_and(|message| message.retried_by.contains(&group))
+    }
+
     /// The messages that a group has yet to get from the sets that serve.
     pub fn owed(&self, group: Group, topic: Topic) -> Vec<Id> {
         self.visible(topic).filter(|(_, message)| message.owed_to.contains(&group)).map(|(id, _)| *id).collect()

@@ -18,7 +18,7 @@ const PLAIN_MESSAGES: usize = 4;
 const DEAD_LETTERS: &str = "%DLQ%billing";
 const WATCHER: &str = "support";
 /// A set tells the others within a second what its groups read. Real files take hours to expire.
-const MIN_EXPIRY_MS: i64 = 2_000;
+const READERS_KNOWN_MS: i64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -135,6 +135,9 @@ impl<S: Site> Run<S> {
             self.end_open_transactions()?;
             self.consume()?;
         }
+        if matches!(step, Step::Expire | Step::DeleteGroup(_) | Step::PruneGroup(_)) {
+            self.until_sets_know_readers();
+        }
         let before = BTreeMap::from_iter(self.model.topics.iter().map(|(topic, life)| (*topic, life.attributes)));
         self.model.apply(step);
         match step {
@@ -202,11 +205,14 @@ impl<S: Site> Run<S> {
         for set in self.model.sets().repeat(3) {
             self.eventually(Rule::Refusal, |run| run.client(set).call(filler.clone(), &[queries::OK]))?;
         }
-        while self.model.sets().len() > 1 && self.site.now_ms() < self.began_ms + MIN_EXPIRY_MS {
-            self.site.pause();
-        }
         self.site.age_files();
         Ok(())
+    }
+
+    fn until_sets_know_readers(&mut self) {
+        while self.model.sets().len() > 1 && self.site.now_ms() < self.began_ms + READERS_KNOWN_MS {
+            self.site.pause();
+        }
     }
 
     // ---- settings
@@ -373,7 +379,8 @@ impl<S: Site> Run<S> {
 
     fn received(&mut self, group: Group, (topic, set): (Topic, Set), record: &Record, verdict: Verdict) -> Checked {
         let id = id_of(record);
-        let is_new = self.model.owed(group, topic).contains(&id) && record.topic == topic.name();
+        // A pull that is repeated before its commit brings a failed message again.
+        let is_new = self.model.owed(group, topic).contains(&id) && !self.model.has_failed(group, id);
         match verdict {
             Verdict::Retry => self.model.failed(group, id),
             Verdict::Consumed | Verdict::DeadLetter => self.model.consumed(group, id),
@@ -384,6 +391,7 @@ impl<S: Site> Run<S> {
         }
         if (group, topic) == (Group::Billing, Topic::Orders)
             && is_new
+            && record.topic == topic.name()
             && let Some(newer) = self.newest_pulled.insert((topic, set, record.queue_id), id).filter(|last| *last > id)
         {
             return Err((Rule::Order, format!("{} has got {id} after {newer}", group.name())));

@@ -53,6 +53,8 @@ pub(super) struct Popped {
     pub(super) is_held_up: bool,
     /// Whether the topic's queues were not read, because the group has yet to begin there.
     is_new_group: bool,
+    /// Whether the group has got its first offset in a queue.
+    pub(super) has_begun: bool,
     pub(super) other_members: OtherMembers,
     /// Taken, and not in the response. See [`super::exhausted`].
     pub(super) exhausted: Vec<PoppedMessage>,
@@ -370,6 +372,7 @@ impl Pop {
         let own_queues = (queue.topic == self.from.topic).then_some(self.from.queues);
         let begun = pops.groups.begin_in_queue(queue, self.request.begins_at_end, own_queues);
         popped.is_new_group |= begun == Begun::NeedsWholeTopic;
+        popped.has_begun |= begun == Begun::Yes;
         begun == Begun::Yes
     }
 

@@ -100,17 +100,20 @@ async fn an_undeletion_that_was_begun_is_finished_by_the_next_process() {
     std::fs::write(&path, proto::json::to_vec(&topics)).expect("written");
 
     let broker = Fixture::start_on(root, |_| {}).await;
-    let served = async {
-        loop {
-            match broker.call(pull("T", 1, "*", Duration::ZERO)).await {
-                waits if waits.code == response::SERVICE_NOT_AVAILABLE => {
-                    tokio::time::sleep(Duration::from_millis(20)).await
-                }
-                answer => return bodies(&answer),
+    let served = async |request: Frame| loop {
+        match broker.call(request.clone()).await {
+            waits if waits.code == response::SERVICE_NOT_AVAILABLE => {
+                tokio::time::sleep(Duration::from_millis(20)).await
             }
+            answer => return answer,
         }
     };
-    assert_eq!(tokio::time::timeout(DEADLINE, served).await.expect("in time"), ["unread", "new"]);
+    let search = SearchOffsetRequest { topic: "T".into(), timestamp: i64::MAX, ..Default::default() };
+    let search = Frame::request(request::SEARCH_OFFSET_BY_TIMESTAMP).with_header(&search);
+    let both = async { tokio::join!(biased; served(pull("T", 1, "*", Duration::ZERO)), served(search)) };
+    let (pulled, found) = tokio::time::timeout(DEADLINE, both).await.expect("in time");
+    assert_eq!(bodies(&pulled), ["unread", "new"]);
+    assert_eq!(found.header::<OffsetResponse>().expect("an offset").offset, 3);
     broker.stop().await;
 }
 
