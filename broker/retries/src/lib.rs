@@ -1,7 +1,7 @@
 //! What becomes of a message that a consumer has failed at: a retry, and in the end a dead letter. Begin with
 //! [`Retries::send_back`].
 //!
-//! - `policy` says how often and when a message comes again.
+//! - `policy` says how often a message comes again, and when if it is pulled.
 //! - `send_back` copies a failed message to its group's retry topic or dead-letter topic.
 //! - `dead_letters` keeps the dead letters that no group reads.
 
@@ -12,7 +12,7 @@ mod policy;
 mod send_back;
 
 pub use dead_letters::first_dead_letter_position;
-pub use policy::max_retries;
+pub use policy::{PoppedRetry, is_exhausted, max_retries};
 pub use send_back::FailedMessage;
 
 use queues::Replica;

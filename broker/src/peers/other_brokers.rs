@@ -1,4 +1,4 @@
-//! Reaches the master and other broker sets for the broker's features. In RocketMQ the `EscapeBridge` sends messages to them.
+//! Reaches the master and other broker sets for the broker's features, as RocketMQ's `EscapeBridge` does.
 
 use super::topology::{BrokerSet, Topology};
 use crate::forward::held::Forward;

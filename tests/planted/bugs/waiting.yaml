@@ -525,8 +525,8 @@
   what: Java's popping consumer gets a message that it would drop
   test: remoting::tests::retry_topics::a_message_that_javas_consumer_would_drop_becomes_a_dead_letter
   edits:
-    - sound: '!self.request.drops_exhausted'
-      faulty: 'true'
+    - sound: retry.consumer_drops
+      faulty: 'false'
 
 - name: SentOnKeepsItsHistory
   what: a message that is sent on keeps its old marks

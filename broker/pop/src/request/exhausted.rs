@@ -1,5 +1,4 @@
-//! Makes dead letters for Java's remoting consumer, which makes none when it pops. It acknowledges a failed message
-//! that has used up its retries and is four hours old. A broker cannot tell that from a success, so it withholds it.
+//! Makes dead letters of popped retries that [`retries::is_exhausted`] keeps from their consumer.
 
 use super::Pop;
 use super::read::Popped;
@@ -11,15 +10,13 @@ use node::log_limiter::LogLimiter;
 use proto::message::Record;
 use proto::topic::RETRY_PREFIX;
 use queues::{GetResult, Replica};
+use retries::PoppedRetry;
 use std::sync::Arc;
-
-/// Twice the consumer's longest delay, in ms.
-const DROPPED_AFTER_MS: i64 = 4 * 3_600_000;
 
 static FAILURES: LogLimiter = LogLimiter::new();
 
 impl Pop {
-    /// Takes the messages that the consumer would drop out of `handed_out`. They stay in flight until
+    /// Takes the exhausted messages out of `handed_out`. They stay in flight until
     /// [`Pop::bury_exhausted`] has made their dead letters.
     pub(super) fn withhold_exhausted(
         &self,
@@ -29,17 +26,15 @@ impl Pop {
         popped: &mut Popped,
         handed_out: &mut Vec<(i64, i32)>,
     ) {
-        if !self.request.drops_exhausted || self.order != PopOrder::Any || !queue.topic.starts_with(RETRY_PREFIX) {
+        if self.order != PopOrder::Any || !queue.topic.starts_with(RETRY_PREFIX) {
             return;
         }
-        let Some(max_retries) =
-            replica.catalog.settings().groups.get(&queue.group).map(|group| retries::max_retries(Some(group), None))
-        else {
-            return;
-        };
+        let settings = replica.catalog.settings();
+        let Some(group) = settings.groups.get(&queue.group) else { return };
         let fails_by = popped.pop_time.saturating_add(self.request.invisible_ms);
         let is_exhausted = |record: Record<'_>| {
-            record.reconsume_times >= max_retries && fails_by.saturating_sub(record.born_timestamp) > DROPPED_AFTER_MS
+            let (attempts, age_ms) = (record.reconsume_times, fails_by.saturating_sub(record.born_timestamp));
+            retries::is_exhausted(group, PoppedRetry { attempts, age_ms, consumer_drops: self.request.drops_exhausted })
         };
         for (message, &offset) in found.messages.iter().zip(&found.offsets) {
             if let Ok(at) = handed_out.binary_search_by_key(&offset, |it| it.0)
