@@ -32,7 +32,7 @@ pub struct JoinArgs {
     /// What `baton init` has printed. Without it, or with `-`, it is read from the standard input
     token: Option<String>,
     /// Make this host a replica of a further broker set, such as broker-b. It gets no nameserver or controller
-    #[arg(long, requires = "host", value_name = "NAME", value_parser = set_name)]
+    #[arg(long, requires = "host", value_name = "NAME", value_parser = plain_name)]
     set: Option<String>,
     #[command(flatten)]
     place: Place,
@@ -46,6 +46,9 @@ struct Place {
     /// Which host this is. A proxy then serves other hosts at this address, too
     #[arg(long, value_name = "ADDRESS")]
     host: Option<Host>,
+    /// The rack or data centre of this host. With zones, each acknowledged message is in two of them
+    #[arg(long, value_name = "NAME", value_parser = plain_name)]
+    zone: Option<String>,
 }
 
 pub fn init(InitArgs { hosts, place }: InitArgs) -> anyhow::Result<()> {
@@ -56,7 +59,7 @@ pub fn init(InitArgs { hosts, place }: InitArgs) -> anyhow::Result<()> {
         Some(token) if token.is_for_servers() && token.cluster.hosts == hosts => token,
         Some(other) => return Err(folder.taken(&other.cluster)),
     };
-    set_up(&folder, &token, place.host, None)?;
+    set_up(&folder, &token, place, None)?;
     let for_proxies = Token { cluster: token.cluster.clone(), for_servers: None };
     print_line(&format!(
         "\nOn each other host of the cluster, run this. Keep it secret, because it opens everything:\n\n  \
@@ -81,11 +84,11 @@ pub fn join(JoinArgs { token, set, place }: JoinArgs) -> anyhow::Result<()> {
         }
         Some(other) => return Err(folder.taken(&other.cluster)),
     };
-    set_up(&folder, &token, place.host, set.as_deref())
+    set_up(&folder, &token, place, set.as_deref())
 }
 
-/// Each set has a topic of its name.
-fn set_name(name: &str) -> Result<String, String> {
+/// A name that a topic could have, as each set has a topic of its name.
+fn plain_name(name: &str) -> Result<String, String> {
     proto::topic::validate_topic(name).map(|()| name.to_owned()).map_err(|_| "want letters, digits, `-` or `_`".into())
 }
 
@@ -98,18 +101,20 @@ fn read_token() -> anyhow::Result<String> {
     line.context("no token was given: pass the one that `baton init` has printed")?.context("the standard input")
 }
 
-fn set_up(folder: &Folder, token: &Token, host: Option<Host>, set: Option<&str>) -> anyhow::Result<()> {
+fn set_up(folder: &Folder, token: &Token, Place { host, zone, .. }: Place, set: Option<&str>) -> anyhow::Result<()> {
+    let zone = zone.as_deref();
     let (files, units) = match (&token.for_servers, set.zip(host.as_ref())) {
         (Some(keys), Some((set, host))) => {
             ensure!(!token.cluster.hosts.contains(host), "{host} has a replica of the first set: choose another host");
-            (files::of_broker(&folder.paths, &token.cluster, keys, host, set), &["mqbroker"][..])
+            (files::of_broker(&folder.paths, &token.cluster, keys, host, set, zone), &["mqbroker"][..])
         }
         (None, Some(_)) => bail!("--set needs the token for servers, and this is the one for proxies"),
         (Some(keys), None) => {
             let own = own_index(&token.cluster, host)?;
-            (files::of_server(&folder.paths, &token.cluster, keys, own), &["mqnamesrv", "mqbroker"][..])
+            (files::of_server(&folder.paths, &token.cluster, keys, own, zone), &["mqnamesrv", "mqbroker"][..])
         }
         (None, None) => {
+            ensure!(zone.is_none(), "--zone is for the hosts of servers, and this is the token for proxies");
             let authority = folder.own_authority()?;
             (files::of_proxy(&folder.paths, &token.cluster, &authority, host.as_ref()), &["mqproxy"][..])
         }

@@ -295,6 +295,7 @@ mod tests {
             sync_state_set: members.iter().copied().map(BrokerId).collect(),
             sync_state_set_epoch: 1,
             lossy_epoch: None,
+            is_spare: false,
         };
         let mut alone = UnreplicatedTime::default();
         let mut warnings =

@@ -81,6 +81,23 @@ groups:
           summary: "Replica {{ $labels.broker_id }} of {{ $labels.broker_set }} is {{ $value }} s behind and protects nothing."
           action: Look at its disk and its network.
 
+      # A replica in a far zone is a spare by design.
+      - alert: BatonReplicaSlow
+        expr: max by (baton_cluster, broker_set, broker_id, cause) (baton_replica_spare{cause!="zone"} and on (baton_cluster, instance) role == 3) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Replica {{ $labels.broker_id }} of {{ $labels.broker_set }} is slow ({{ $labels.cause }}): no send waits for it, and it cannot take over at once."
+          action: "`mqadmin doctor` says what is slow about it."
+
+      - alert: BatonSetInOneZone
+        expr: max by (baton_cluster, broker_set) (baton_sync_state_set_in_one_zone and on (baton_cluster, instance) role == 3) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "All replicas of {{ $labels.broker_set }} that are in sync share one zone: its loss would lose messages."
+          action: Bring a replica of another zone back.
+
       - alert: BatonMasterFlaps
         expr: max by (baton_cluster) (baton_broker_sets_flapping and on (baton_cluster, instance) role == 3) > 0
         labels: {severity: page}

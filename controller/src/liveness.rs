@@ -19,6 +19,7 @@
 mod election_backoff;
 mod failback;
 pub(crate) mod lag;
+mod latency;
 mod lost_metadata;
 mod pace;
 mod reconcile;
@@ -27,6 +28,7 @@ mod replica_status;
 mod suspicion;
 
 pub use election_backoff::IndirectHeartbeat;
+pub use latency::{Latencies, Latency};
 pub use lost_metadata::LastRole;
 pub(crate) use lost_metadata::version_limit;
 pub use pace::Pace;
@@ -40,6 +42,7 @@ use replica_status::ProbeState;
 use suspicion::Suspicion;
 
 use crate::replicas::{BrokerSet, Candidate, Cause, FAILED_DISK_AGE, Register, UncleanElection};
+use proto::body::Slowness;
 use proto::{BrokerId, Epoch, Millis, Offset};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,11 +181,12 @@ pub enum Output {
         master_epoch: Epoch,
         sync_state_set_epoch: i32,
     },
-    /// Move mastership to the preferred replica by a switchover (S10).
+    /// Move mastership by a switchover (S10): to the preferred replica, or away from a master with this `slowness`.
     FailBack {
         broker_set: String,
         from: BrokerId,
         to: BrokerId,
+        slowness: Option<Slowness>,
     },
     /// Ask the other controllers when they heard this master last.
     CheckIndirectly {
@@ -289,6 +293,8 @@ struct MonitoredSet {
     suspicion: Suspicion,
     election_backoff: ElectionBackoff,
     failback: Option<FailbackCandidate>,
+    /// No master is replaced for its slowness before this time.
+    keeps_slow_master_until: Millis,
 }
 
 /// What has changed in a view, as far as brokers must be notified.
@@ -466,7 +472,8 @@ impl Liveness {
         self.sets.get(broker_set).map(|it| &it.view)
     }
 
-    fn status(&self, broker_set: &str, id: BrokerId) -> Option<&ReplicaStatus> {
+    /// What this controller has heard of a replica's process.
+    pub fn status(&self, broker_set: &str, id: BrokerId) -> Option<&ReplicaStatus> {
         self.sets.get(broker_set)?.statuses.get(&id)
     }
 

@@ -13,6 +13,7 @@ pub(crate) mod probe;
 pub(crate) mod snapshot;
 pub(crate) mod task;
 
+use crate::leader::planned_change::Reason;
 use crate::liveness::{Input, Inquiry, Liveness, Output, Settings};
 use crate::replicas::{
     AlterSyncStateSet, BrokerSet, Cause, Choice, Elect, ElectMode, NoSuccessor, Operation, RaftCommand, RecordRefusal,
@@ -63,8 +64,8 @@ pub trait MonitorEnvironment {
     /// Transfers the controllers' leadership to this address.
     fn hand_over(&mut self, to: String);
 
-    /// Moves mastership to the preferred replica by a switchover (S10). [`Input::FailbackEnded`] follows.
-    fn fail_back(&mut self, set: Arc<BrokerSet>, to: BrokerId);
+    /// Moves mastership by a switchover (S10). [`Input::FailbackEnded`] follows.
+    fn fail_back(&mut self, set: Arc<BrokerSet>, to: BrokerId, reason: Reason);
 }
 
 /// Whether a lease depends on the outcome of a proposal (S5).
@@ -103,6 +104,8 @@ pub struct AlterRequest {
     pub master_epoch: Epoch,
     pub sync_state_set: BTreeSet<BrokerId>,
     pub sync_state_set_epoch: i32,
+    /// The member that leaves only because it is slow.
+    pub spare: Option<BrokerId>,
 }
 
 pub struct Monitor {
@@ -163,9 +166,9 @@ impl Monitor {
                     env.notify(set, id);
                 }
             }
-            Output::FailBack { broker_set, to, .. } => {
+            Output::FailBack { broker_set, to, slowness, .. } => {
                 if let Some(set) = self.liveness.view(&broker_set) {
-                    env.fail_back(set.clone(), to);
+                    env.fail_back(set.clone(), to, slowness.map_or(Reason::Preferred, Reason::Slow));
                 }
             }
             Output::Flapping { broker_set, changes, wait } => {
@@ -300,7 +303,7 @@ impl Monitor {
     }
 
     pub fn alteration(&self, now: Millis, request: AlterRequest) -> RaftCommand {
-        let AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch } = request;
+        let AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch, spare } = request;
         let mut alive = self.liveness.heard(now, &broker_set);
         // The master has just sent this request, even if this leader has not had a heartbeat from it yet.
         alive.extend(self.liveness.is_alive(now, &broker_set, master).then_some(master));
@@ -316,6 +319,7 @@ impl Monitor {
             sync_state_set_epoch,
             alive,
             min_in_sync,
+            spare,
             at_ms: wall_ms(),
         })
     }
@@ -355,6 +359,7 @@ mod tests {
             remembered_version: 0,
             min_offset: None,
             zone: None,
+            latencies: Default::default(),
             is_learner: false,
             profile: Profile::Strict,
             raft_lease: RaftLease::NotHeld,
@@ -437,6 +442,7 @@ mod tests {
         };
         monitor.liveness.step(0, Input::View(Arc::new(set)), &mut Vec::new());
         let request = AlterRequest {
+            spare: None,
             broker_set: "a".into(),
             master: BrokerId(1),
             master_epoch: Epoch(1),

@@ -144,6 +144,8 @@ fn broker_set(SetSnapshot { now, set, served, waiting, replicas, .. }: &SetSnaps
             "confirmOffset": status.map(|it| it.confirm_offset),
             "frozenUntilMs": set.frozen.get(id).filter(|_| set.is_frozen(*id, wall_ms())),
             "diskStalledMs": status.and_then(|it| it.stalled),
+            "zone": status.and_then(|it| it.zone.as_ref()),
+            "spareBecause": set.spare(*id, status.map(|it| it.latencies.slowness())).map(|it| it.to_string()),
             "release": status.and_then(|it| it.release.as_ref()),
         })
     };

@@ -24,6 +24,8 @@ pub const FINISHED_LAYOUTS_FORMAT: FormatVersion = 6;
 pub const SKIPS_FORMAT: FormatVersion = 6;
 /// From this format on, a retry topic has one owner.
 pub const RETRY_OWNER_FORMAT: FormatVersion = 6;
+/// From this format on, a slow slave becomes a spare, and a slow master hands over.
+pub const SLOW_REPLICA_FORMAT: FormatVersion = 6;
 
 /// Why a process that lacks [`LOWEST_VERSION`] is refused.
 pub const TOO_OLD: &str =

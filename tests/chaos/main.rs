@@ -48,6 +48,7 @@ mod sets;
 mod signed;
 mod sizes;
 mod slave_reads;
+mod slow_replicas;
 mod stub;
 mod supervised;
 mod suspicion;

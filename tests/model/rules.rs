@@ -8,6 +8,8 @@ pub enum Rule {
     DisconnectedCount,
     /// S3: the set changes only by the controller's compare-and-set.
     CompareAndSet,
+    /// S7: a spare does not count for the minimum before it has joined.
+    SparesDoNotCount,
     /// S2: a restarted process does not resume its mastership.
     NoResume,
     /// S2: bytes of an older epoch are refused.
@@ -23,10 +25,11 @@ pub enum Rule {
 }
 
 impl Rule {
-    pub const ALL: [Rule; 9] = [
+    pub const ALL: [Rule; 10] = [
         Rule::MaximalSet,
         Rule::DisconnectedCount,
         Rule::CompareAndSet,
+        Rule::SparesDoNotCount,
         Rule::NoResume,
         Rule::OlderEpochRefused,
         Rule::CleanElection,
@@ -41,6 +44,9 @@ impl Rule {
             Rule::DisconnectedCount => "Without S3's \"connected or not\": a master counts only members it hears.",
             Rule::CompareAndSet => {
                 "Without S3's compare-and-set: a master takes a silent member out of its set by itself."
+            }
+            Rule::SparesDoNotCount => {
+                "Without S7's minimum of members: a master whose set is too small takes a spare's copy for a member's."
             }
             Rule::NoResume => {
                 "Without S2's new epoch after a restart: a master's process resumes where the one before was."
@@ -65,6 +71,7 @@ impl Rule {
             Rule::MaximalSet => "s3_maximal_set",
             Rule::DisconnectedCount => "s3_disconnected_members_count",
             Rule::CompareAndSet => "s3_compare_and_set",
+            Rule::SparesDoNotCount => "s7_spares_do_not_count",
             Rule::NoResume => "s2_no_resume",
             Rule::OlderEpochRefused => "s2_older_epoch_refused",
             Rule::CleanElection => "s7_clean_election",
@@ -77,7 +84,7 @@ impl Rule {
     /// Returns the `minInSyncReplicas` with which the missing rule loses a message.
     pub fn min_in_sync(self) -> usize {
         match self {
-            Rule::UncleanLosesPlace | Rule::NoResume => 2,
+            Rule::UncleanLosesPlace | Rule::NoResume | Rule::SparesDoNotCount => 2,
             _ => 1,
         }
     }

@@ -255,7 +255,8 @@ impl SetModel {
 
     fn of_master(&self, world: &World, id: Id, out: &mut Vec<Event>) {
         let it = &world.replicas[id];
-        if it.log.len() < self.bounds.records && it.set.count_ones() as usize >= self.min_in_sync {
+        // Also below the minimum, as a master does while a spare joins.
+        if it.log.len() < self.bounds.records {
             out.push(Event::Append(id));
         }
         out.push(Event::Acknowledge(id));
@@ -386,7 +387,9 @@ impl SetModel {
 
     fn acknowledge(&self, world: &mut World, id: Id) {
         let it = &world.replicas[id];
-        if (it.set.count_ones() as usize) < self.min_in_sync {
+        let is_spare_with_all = |other: &Id| !has(it.set, *other) && it.acks[*other] == Some(it.log.len());
+        let spares = if self.lacks(Rule::SparesDoNotCount) { others(id).filter(is_spare_with_all).count() } else { 0 };
+        if it.set.count_ones() as usize + spares < self.min_in_sync {
             return;
         }
         let prefix = it.log[..self.confirmed(it, id)].to_vec();

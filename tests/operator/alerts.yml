@@ -177,6 +177,9 @@ tests:
       - {series: 'baton_raft_follower_heard{instance="a"}', values: '1x9 0x250'}
       - {series: 'baton_broker_sets_below_min_in_sync{instance="a"}', values: '0x9 1x250'}
       - {series: 'baton_replica_lag_seconds{instance="a"}', values: '30x9 31x250'}
+      - {series: 'baton_replica_spare{instance="a", cause="disk"}', values: '_x10 1x250'}
+      - {series: 'baton_replica_spare{instance="a", cause="zone"}', values: '1x260'}
+      - {series: 'baton_sync_state_set_in_one_zone{instance="a"}', values: '0x9 1x250'}
       - {series: 'baton_broker_sets_flapping{instance="a"}', values: '0x9 1x250'}
       - {series: 'baton_unclean_elections_total{instance="a"}', values: '0x9 1x250'}
       - {series: 'baton_replicas_drained{instance="a"}', values: '0x9 1x250'}
@@ -196,6 +199,8 @@ tests:
       - {expr: 'count(ALERTS{alertname="BatonControllerDown", alertstate="firing"})', eval_time: 11m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonBelowMinInSync", alertstate="firing"})', eval_time: 11m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonReplicaLags", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonReplicaSlow", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="BatonSetInOneZone", alertstate="firing"})', eval_time: 15m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonMasterFlaps", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonUncleanElection", alertstate="firing"})', eval_time: 10m, exp_samples: [{value: 1}]}
       - {expr: 'count(ALERTS{alertname="BatonDrainForgotten", alertstate="firing"})', eval_time: 250m, exp_samples: [{value: 1}]}

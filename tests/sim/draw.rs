@@ -12,6 +12,8 @@ const FIRST_US: u64 = 2_000_000;
 const FULL_DISKS: u64 = 250;
 /// How many of 1,000 seeds have files that expire.
 const EXPIRING: u64 = 400;
+/// How many of 1,000 seeds have replicas that are far from the others for a while.
+const FAR_REPLICAS: u64 = 300;
 /// Links that were cut together heal in random order within so many microseconds.
 const HEALING_US: u64 = 20_000;
 /// Nothing else goes wrong for so many microseconds while new controllers get to know the brokers.
@@ -50,6 +52,13 @@ pub fn acts(profile: &Profile, rng: &mut Rng) -> Vec<Timed> {
             let set = draw.some_set();
             let who = if draw.rng.chance(500) { Target::Set(set) } else { draw.some_broker() };
             acts.push(Timed { at, act: Act::Expire { who } });
+        }
+    }
+    if draw.rng.chance(FAR_REPLICAS) {
+        for _ in 0..draw.rng.between(1, 3) {
+            let at = draw.rng.between(FIRST_US, profile.faults_until);
+            let (by, lasts) = (draw.rng.between(5, 25) * 1_000, draw.rng.between(2, 30) * 1_000_000);
+            acts.push(Timed { at, act: Act::Delay { who: draw.some_broker(), by, lasts } });
         }
     }
     acts.sort_by_key(|it| it.at);

@@ -294,6 +294,7 @@ impl Process {
             remembered_version: 0,
             min_offset: None,
             zone: None,
+            latencies: Default::default(),
             is_learner: false,
             profile: Profile::Relaxed,
             raft_lease: RaftLease::NotHeld,

@@ -62,6 +62,8 @@ pub struct Net {
     cut: Vec<Vec<bool>>,
     /// Datagrams that wait until a cut link heals.
     held: Vec<(NodeId, NodeId, Packet)>,
+    /// By host: how many microseconds longer each packet to it or from it takes, and until when.
+    far: Vec<(u64, u64)>,
 }
 
 impl Net {
@@ -72,7 +74,16 @@ impl Net {
             next: 1,
             cut: vec![vec![false; nodes]; nodes],
             held: Vec::new(),
+            far: vec![(0, 0); nodes],
         }
+    }
+
+    pub fn delay(&mut self, node: NodeId, by: u64, until: u64) {
+        self.far[node.0] = (by, until);
+    }
+
+    pub fn end_delays(&mut self) {
+        self.far.fill((0, 0));
     }
 
     pub fn peer(&self, conn: ConnId, of: NodeId) -> Option<NodeId> {
@@ -92,8 +103,10 @@ impl Net {
 }
 
 impl SimContext {
-    fn latency(&mut self) -> u64 {
-        let (base, jitter) = (self.profile.latency_us, self.profile.jitter_us);
+    fn latency(&mut self, from: NodeId, to: NodeId) -> u64 {
+        let delays = [from, to].map(|node| self.net.far[node.0]);
+        let delay = delays.iter().filter(|(_, until)| self.now < *until).map(|(by, _)| *by).max().unwrap_or(0);
+        let (base, jitter) = (self.profile.latency_us + delay, self.profile.jitter_us);
         let slow = self.rng.chance(self.profile.slow_packets);
         base + self.rng.below(jitter) + if slow { self.rng.below(self.profile.slow_us) } else { 0 }
     }
@@ -134,10 +147,9 @@ impl SimContext {
     }
 
     fn put(&mut self, conn: ConnId, side: usize, wire: Wire) {
-        let latency = self.latency();
-        let now = self.now;
-        let Some(it) = self.net.conns.get_mut(&conn) else { return };
-        let (from, to) = (it.ends[side], it.ends[1 - side]);
+        let Some((from, to)) = self.net.conns.get(&conn).map(|it| (it.ends[side], it.ends[1 - side])) else { return };
+        let (now, latency) = (self.now, self.latency(from, to));
+        let it = self.net.conns.get_mut(&conn).expect("it was just found");
         it.queue[side].push_back(wire);
         it.last[side] = (now + latency).max(it.last[side] + 1);
         let at = it.last[side];
@@ -203,10 +215,10 @@ impl SimContext {
         }
         // A client sends each message once. TCP repeats none.
         if !matches!(packet, Packet::Send(_)) && self.rng.chance(self.profile.duplicates) {
-            let at = self.now + self.latency();
+            let at = self.now + self.latency(from, to);
             self.event_queue.put(at, Event::Datagram { from, to, packet: packet.clone() });
         }
-        let at = self.now + self.latency();
+        let at = self.now + self.latency(from, to);
         self.event_queue.put(at, Event::Datagram { from, to, packet });
     }
 
@@ -233,7 +245,7 @@ impl SimContext {
         }
         for (conn, side, count) in streams {
             // Each stream continues at a time of its own.
-            let mut at = self.now + self.latency() * 3;
+            let mut at = self.now + self.latency(from, to) * 3;
             for _ in 0..count {
                 at += self.rng.below(50) + 1;
                 self.event_queue.put(at, Event::Arrive { conn, side });

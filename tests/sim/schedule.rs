@@ -104,6 +104,12 @@ pub enum Act {
         lasts: u64,
         healing: u64,
     },
+    /// Each packet to the host or from it takes `by` longer, as to a far zone.
+    Delay {
+        who: Target,
+        by: u64,
+        lasts: u64,
+    },
     /// Breaks all connections between the two. Both processes live on.
     Break {
         a: Target,

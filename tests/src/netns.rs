@@ -23,7 +23,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// The test's own process, in the namespace in which it was started.
 pub const CLIENT: &str = "client";
@@ -42,6 +42,8 @@ pub struct Network {
     name: String,
     /// Hosts whose packets are delayed or lost.
     impaired: Mutex<BTreeSet<String>>,
+    /// Whether the device for far hosts could be made.
+    detour: OnceLock<Result<(), String>>,
 }
 
 #[derive(Debug)]
@@ -74,7 +76,8 @@ impl Network {
         };
         let hosts = [CLIENT].iter().chain(names).enumerate().map(host).collect();
         let name = format!("{PREFIX}{process}-{count}");
-        let network = Network { hosts, aliases: BTreeMap::new(), name, impaired: Mutex::default() };
+        let network =
+            Network { hosts, aliases: BTreeMap::new(), name, impaired: Mutex::default(), detour: OnceLock::new() };
         match network.build() {
             Ok(()) => Some(network),
             Err(why) => {

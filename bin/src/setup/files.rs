@@ -65,7 +65,7 @@ fn access(paths: &Paths, host: &Host) -> String {
 }
 
 /// For the host with this index.
-pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize) -> Vec<File> {
+pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize, zone: Option<&str>) -> Vec<File> {
     let (data, host, nameservers) = (paths.data.display(), &cluster.hosts[own], addresses(cluster, NAMESERVER_PORT));
     let member = |(index, host): (usize, &Host)| format!("n{index}-{}", host.with_port(CONTROLLER_PORT));
     let members = cluster.hosts.iter().enumerate().map(member).collect::<Vec<_>>().join(";");
@@ -80,12 +80,20 @@ pub fn of_server(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, own: usize
          controllerStorePath={data}/controller\n\
          {access}"
     );
-    let mut files = of_broker(paths, cluster, keys, host, FIRST_SET);
+    let mut files = of_broker(paths, cluster, keys, host, FIRST_SET, zone);
     files.push(private(NAMESERVER, nameserver));
     files
 }
 
-pub fn of_broker(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, host: &Host, set: &str) -> Vec<File> {
+pub fn of_broker(
+    paths: &Paths,
+    cluster: &Cluster,
+    keys: &ServerKeys,
+    host: &Host,
+    set: &str,
+    zone: Option<&str>,
+) -> Vec<File> {
+    let zone = zone.map(|zone| format!("brokerZone={zone}\n")).unwrap_or_default();
     let (data, access) = (paths.data.display(), access(paths, host));
     let (nameservers, controllers) = (addresses(cluster, NAMESERVER_PORT), addresses(cluster, CONTROLLER_PORT));
     let (ServerKeys { secret, admin_password, .. }, proxy_password) = (keys, &cluster.proxy_password);
@@ -94,6 +102,7 @@ pub fn of_broker(paths: &Paths, cluster: &Cluster, keys: &ServerKeys, host: &Hos
          brokerClusterName={CLUSTER_NAME}\n\
          brokerName={set}\n\
          brokerIP1={host}\n\
+         {zone}\
          namesrvAddr={nameservers}\n\
          enableControllerMode=true\n\
          controllerAddr={controllers}\n\

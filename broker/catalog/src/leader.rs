@@ -10,7 +10,7 @@
 //! 2. An answer waits until every member of the SyncStateSet has named its number, and every slave that is proposed as
 //!    one. A successor is among these, so it knows all that was answered, and a replaced master can answer no more.
 //! 3. A slave may join the SyncStateSet only while it has all that is confirmed. Under load it would never have that,
-//!    so answers also wait a moment for a *candidate*: a slave outside the set that keeps up.
+//!    so answers also wait a moment for a *candidate*: a slave outside the set that keeps up, and is no spare.
 //! 4. The crate `ha` may propose a slave until it hears that this slave lacks something. So after each report the
 //!    master reads the members again, before it confirms anything.
 //! 5. A member that keeps answers waiting has to leave the set, as one that takes no log does.
@@ -22,6 +22,7 @@
 
 use crate::error::NotReplicated;
 use crate::sync::SyncVersion;
+use ha::replica::ack_lag::AckLag;
 use ha::replica::master::METADATA_STALL_MS;
 use ha::{MaximalSet, MetadataState};
 use proto::ha::SlaveKind;
@@ -59,6 +60,8 @@ pub(crate) enum Output {
     Answer(Result<(), NotReplicated>),
     /// Tell `ha` what a slave has, and then step with [`Input::Members`].
     Report(BrokerId, MetadataState),
+    /// Tell `ha` how much later than the fastest slave this one has stored an update.
+    Lag(BrokerId, Millis),
 }
 
 /// What a slave names in a poll.
@@ -79,7 +82,10 @@ pub(crate) struct Leader {
     /// The update for which answers wait now. Never older than `confirmed`.
     awaited: Option<Awaited>,
     members: Members,
+    /// The slow slaves that the set does not need.
+    spares: BTreeSet<BrokerId>,
     slaves: BTreeMap<BrokerId, Slave>,
+    lags: AckLag,
     /// How long a member may keep answers waiting (`haMaxTimeSlaveNotCatchup`).
     member_timeout: Millis,
 }
@@ -141,21 +147,22 @@ impl Leader {
     pub(crate) fn new(epoch: Epoch, member_timeout: Millis) -> Leader {
         // Earlier masters have confirmed the tables that this one begins with, and any first answer has them.
         let newest = SyncVersion { master_epoch: epoch, settings: 1, offsets: 1 };
-        let members = Members::NotLeading;
-        Leader { newest, confirmed: 1, awaited: None, members, slaves: BTreeMap::new(), member_timeout }
+        let (members, (spares, slaves, lags)) = (Members::NotLeading, Default::default());
+        Leader { newest, confirmed: 1, awaited: None, members, spares, slaves, lags, member_timeout }
     }
 
     pub(crate) fn step(&mut self, now: Millis, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Published(version) => self.on_published(version),
             Input::Await(sequence) => self.on_await(now, sequence),
-            Input::Polled(id, position) => self.on_polled(now, id, position),
+            Input::Polled(id, position) => self.on_polled(now, id, position, out),
             Input::Saving(id) => self.slaves.entry(id).or_default().is_saving = true,
             Input::Disconnected(id) => {
+                self.lags.forget(id);
                 let slave = self.slaves.entry(id).or_default();
                 *slave = Slave { oldest_missing: slave.oldest_missing, ..Slave::default() };
             }
-            Input::Members(set) => self.on_members(set),
+            Input::Members(set) => self.on_members(now, set),
             Input::Tick => {}
         }
         let has_reported = self.report(now, out);
@@ -198,11 +205,11 @@ impl Leader {
         self.awaited = Some(Awaited { sequence, since: now });
     }
 
-    fn on_polled(&mut self, now: Millis, id: BrokerId, position: SlavePosition) {
+    fn on_polled(&mut self, now: Millis, id: BrokerId, position: SlavePosition, out: &mut Vec<Output>) {
         let is_of_this_mastership = position.has.master_epoch == self.newest.master_epoch;
-        let wanted = self.awaited.map_or(self.confirmed, |awaited| awaited.sequence);
-        // The slave has applied what answers wait for, or at least all that it was sent.
-        let keeps_up = is_of_this_mastership && position.applied >= wanted.min(position.has.offsets.max(1));
+        if is_of_this_mastership && !position.is_learner {
+            out.extend(self.lags.on_ack(now, id, position.applied).map(|lag| Output::Lag(id, lag)));
+        }
         let slave = self.slaves.entry(id).or_default();
         if slave.is_saving || slave.position.has.settings < self.newest.settings {
             slave.saved_at = now;
@@ -210,13 +217,27 @@ impl Leader {
         slave.position = if is_of_this_mastership { position } else { SlavePosition::default() };
         slave.connection = Connection::Open { polled_at: now };
         slave.is_saving = false;
+        self.decide_standing(now, id);
+    }
+
+    /// Decides by a slave's last poll whether it is a candidate.
+    fn decide_standing(&mut self, now: Millis, id: BrokerId) {
+        let Some(slave) = self.slaves.get_mut(&id) else { return };
+        let (position, wanted) = (slave.position, self.awaited.map_or(self.confirmed, |awaited| awaited.sequence));
+        // The slave has applied what answers wait for, or at least all that it was sent.
+        let keeps_up = position.applied >= wanted.min(position.has.offsets.max(1));
         // A slave with all updates may join at any moment, so answers have to wait for it even in its pause.
         let may_try = now >= slave.no_candidate_until || position.applied >= wanted;
-        let is_candidate = keeps_up && may_try && !position.is_learner;
+        let is_candidate = keeps_up && may_try && !position.is_learner && !self.spares.contains(&id);
         slave.standing = if is_candidate { Standing::Candidate } else { Standing::NoCandidate };
     }
 
-    fn on_members(&mut self, set: Option<MaximalSet>) {
+    fn on_members(&mut self, now: Millis, set: Option<MaximalSet>) {
+        let spares = set.as_ref().map(|set| set.spares.clone()).unwrap_or_default();
+        // A spare that is needed and has all updates would not poll again for seconds.
+        for id in &std::mem::replace(&mut self.spares, spares) - &self.spares {
+            self.decide_standing(now, id);
+        }
         let members = match set {
             Some(set) if set.epoch == self.newest.master_epoch => {
                 // A member that has not named its kind yet may be Baton's.

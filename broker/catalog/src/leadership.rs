@@ -244,7 +244,9 @@ impl Leadership {
         if self.begin_round() {
             collect();
             let sequence = self.catalog.publish(|| self.store.confirmed_records_end());
+            let began = monotonic_ms();
             self.catalog.store_updates().await;
+            self.store.count_sync(monotonic_ms().saturating_sub(began));
             match self.options.stored_by {
                 StoredBy::Members => self.step(Input::Await(sequence)),
                 StoredBy::Master | StoredBy::Nobody => self.end_round(Ok(())),
@@ -291,6 +293,7 @@ impl Leadership {
             match *output {
                 Output::Answer(outcome) => self.end_round(outcome),
                 Output::Report(slave, state) => self.replication.report_metadata(self.options.epoch, slave, state),
+                Output::Lag(slave, lag) => self.replication.report_update_lag(self.options.epoch, slave, lag),
             }
         }
         if matches!(outputs.last(), Some(Output::Report(..))) {

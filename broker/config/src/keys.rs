@@ -118,9 +118,10 @@ pub struct Config {
     pub broker_heartbeat_interval: u64,
     /// Among equally good replicas the controllers elect the one with the smallest number.
     pub broker_election_priority: i32,
-    /// The rack or data centre of this broker. Among equal replicas the controllers elect one outside the dead master's
-    /// zone. Clients with `ROCKETMQ_ZONE_MODE=true` see only the sets of their zone: for them, give all replicas of a
-    /// set the same one. Default: the environment's `ROCKETMQ_ZONE`.
+    /// The rack or data centre of this broker. The last member outside the master's zone never becomes a spare, and
+    /// among equal replicas the controllers elect one outside the dead master's zone. Clients with
+    /// `ROCKETMQ_ZONE_MODE=true` see only the sets of their zone: for them, give all replicas of a set the same one.
+    /// Default: the environment's `ROCKETMQ_ZONE`.
     pub broker_zone: Option<String>,
     /// The broker asks the controllers who is master at this interval, in case a notification was lost. Unit: ms.
     pub sync_broker_metadata_period: u64,

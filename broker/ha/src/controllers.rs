@@ -20,6 +20,7 @@ use proto::header::DERIVED_MINIMUM;
 use crate::failure_warning::FailureWarning;
 use crate::files::boot_ids::BootIds;
 use crate::files::identity::{Identity, IdentityFile};
+use crate::neighbours::Latencies;
 use crate::registered_replicas::{LogCheck, check_log, master_elsewhere};
 use crate::replica::ProposalPurpose;
 use crate::replica::enrolment::{Enrolment, Input, Obstacle, Outcome, Output};
@@ -106,6 +107,7 @@ pub(crate) struct Heartbeat {
     /// Whether another broker answers at an address that the replica publishes.
     pub has_wrong_address: bool,
     pub min_offset: Offset,
+    pub latencies: Latencies,
     /// `None` unless the controllers choose it.
     pub pace: Option<Pace>,
 }
@@ -532,7 +534,7 @@ impl Controllers {
     }
 
     /// Sends CONTROLLER_GET_SYNC_STATE_DATA (1006). Returns this set's replicas, or `None` without a usable answer.
-    async fn broker_set(&self) -> Option<ReplicasInfo> {
+    pub(crate) async fn broker_set(&self) -> Option<ReplicasInfo> {
         let name = &self.config.broker_name;
         let request = Frame::request(request::CONTROLLER_GET_SYNC_STATE_DATA).with_body(proto::json::to_vec(&[name]));
         let answer = self.ask(request).await.ok().filter(|it| it.code == response::SUCCESS)?;
@@ -591,6 +593,7 @@ impl Controllers {
             master_epoch: epoch,
             invoke_time: Some(node::clock::wall_ms()),
             fence: (purpose == ProposalPurpose::Fence).then_some(true),
+            spare_broker_id: if let ProposalPurpose::SetAside(id) = purpose { Some(id) } else { None },
         };
         let body = SyncStateSet { sync_state_set: set.clone(), sync_state_set_epoch: set_epoch, ..Default::default() };
         let request = Frame::request(request::CONTROLLER_ALTER_SYNC_STATE_SET)
@@ -637,6 +640,7 @@ impl Controllers {
     }
 
     fn heartbeat_request(&self, heartbeat: &Heartbeat) -> Frame {
+        let Latencies { sync, neighbour } = heartbeat.latencies;
         self.request_with_formats(request::BROKER_HEARTBEAT).with_header(&BrokerHeartbeatRequest {
             cluster_name: self.config.cluster_name.clone(),
             broker_addr: self.config.broker_address.clone(),
@@ -661,6 +665,10 @@ impl Controllers {
             all_ack_in_sync_state_set: Some(self.config.acknowledgement == Acknowledgement::AllInSyncStateSet),
             interval_mills: heartbeat.pace.map(|it| it.interval as i64),
             round_trip_mills: heartbeat.pace.map(|it| it.round_trip as i64),
+            sync_mills: sync.map(|latency| on_the_wire(latency.usual)),
+            worst_sync_mills: sync.map(|latency| on_the_wire(latency.worst)),
+            neighbour_mills: neighbour.map(|latency| on_the_wire(latency.usual)),
+            worst_neighbour_mills: neighbour.map(|latency| on_the_wire(latency.worst)),
         })
     }
 
@@ -669,9 +677,13 @@ impl Controllers {
         if is_derived { DERIVED_MINIMUM } else { self.config.min_in_sync_replicas as i32 }
     }
 
-    /// Whether a master answers in time. Any request would do, and so does a refusal.
-    pub(crate) async fn reaches(&self, master: &MasterAddress, wait: Duration) -> bool {
-        self.client.call(&master.address, Frame::request(request::EXCHANGE_BROKER_HA_INFO), wait).await.is_ok()
+    pub(crate) fn format_version(&self) -> FormatVersion {
+        *self.format_version.borrow()
+    }
+
+    /// Whether another replica answers in time. Any request would do, and so does a refusal.
+    pub(crate) async fn reaches(&self, address: &str, wait: Duration) -> bool {
+        self.client.call(address, Frame::request(request::EXCHANGE_BROKER_HA_INFO), wait).await.is_ok()
     }
 
     /// Asks a master for the offset of its oldest byte, by GET_BROKER_RUNTIME_INFO (28).
@@ -764,29 +776,4 @@ fn is_from_own_leader(answer: &BrokerHeartbeatResponse) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_heartbeat_finds_no_leader_that_does_not_know_this_process() {
-        let is_taken = |lease_mills, registered| {
-            is_from_own_leader(&BrokerHeartbeatResponse { lease_mills, registered, ..Default::default() })
-        };
-        assert!(is_taken(Some(1_000), Some(true)) && is_taken(Some(1_000), None));
-        assert!(!is_taken(Some(1_000), Some(false)), "it may lead another group");
-        assert!(!is_taken(None, None), "a follower gives no lease");
-    }
-
-    #[test]
-    fn a_fence_that_was_never_sent_is_not_refused() {
-        assert_eq!(
-            [ProposalPurpose::Change, ProposalPurpose::Fence].map(never_sent),
-            [ProposalOutcome::Refused, ProposalOutcome::Unknown]
-        );
-    }
-
-    #[test]
-    fn a_disk_that_has_failed_for_good_does_not_look_like_new() {
-        assert_eq!([0, 1_500, u64::MAX].map(on_the_wire), [0, 1_500, i64::MAX]);
-    }
-}
+mod tests;

@@ -13,6 +13,7 @@
 //! - `master_settings` refuses a master with another name, cluster or size of log files, before a byte is copied or
 //!   cut.
 //! - `role_requests` has the tasks that ask for id and role, and send heartbeats. The simulation runs them, too.
+//! - `neighbours` measures this replica's disk and its distance to the others, and `latency` sums that up.
 //! - `controllers` talks to the controllers.
 
 #![cfg_attr(
@@ -27,7 +28,9 @@ pub mod replica;
 mod controllers;
 mod failure_warning;
 pub mod files;
+mod latency;
 mod master_settings;
+mod neighbours;
 mod registered_replicas;
 mod replica_addresses;
 mod replication;
@@ -222,6 +225,15 @@ pub struct RoleState {
     pub sync_state_set_epoch: i32,
     /// The newest epoch whose master may have lacked acknowledged messages, as far as the controllers know.
     pub lossy_epoch: Option<Epoch>,
+    /// Whether this slave is outside the SyncStateSet only because it is slow.
+    pub is_spare: bool,
+}
+
+impl RoleState {
+    /// Whether this replica has copied all that it needs to be a member of the SyncStateSet.
+    pub fn is_member_or_spare(&self) -> bool {
+        self.is_spare || self.sync_state_set.contains(&self.broker_id)
+    }
 }
 
 /// Permission to append a write. After the append, pass it to [`Replication::acknowledged`] with the end of the append.

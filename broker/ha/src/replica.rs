@@ -5,6 +5,7 @@
 //! order. Begin with `role`. Store, files, connections and clock are behind the [`ReplicaEnvironment`]. If one of its
 //! methods fails, the replica handles the error and goes on with the next event.
 
+pub mod ack_lag;
 pub mod drain;
 pub(crate) mod enrolment;
 pub mod epochs;
@@ -16,6 +17,7 @@ pub mod published;
 pub mod role;
 pub mod slave;
 pub mod slave_probes;
+mod slow_slaves;
 pub mod sync_state_set;
 
 use crate::{Acknowledgement, RoleState};
@@ -115,6 +117,8 @@ fn check_complete(env: &impl ReplicaEnvironment) -> Result<(), Failure> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProposalPurpose {
     Change,
+    /// This member leaves only because it is slow, and becomes a spare.
+    SetAside(BrokerId),
     /// A new version of the same set. It ends all doubt about earlier proposals. RocketMQ's controllers refuse it.
     Fence,
 }
@@ -339,6 +343,10 @@ impl Replica {
             self.step_master_of(env, probe.epoch, master::Input::Unanswered(probe));
         }
         self.step_master(env, master::Input::HasPacks(self.published.has_packs.load(Ordering::Relaxed)));
+        let neighbourhood = self.published.neighbourhood.lock().clone();
+        if let Some(neighbourhood) = neighbourhood {
+            self.step_master(env, master::Input::Neighbourhood(neighbourhood));
+        }
         self.step_master(env, master::Input::Tick);
         self.role_inputs.push_back(role::Input::Tick);
         self.published.pending_acks.sweep();
@@ -356,7 +364,7 @@ impl Replica {
 
     fn step_master(&mut self, env: &mut impl ReplicaEnvironment, input: master::Input) {
         let Some(Mastership { core, epoch, published_members, .. }) = &mut self.mastership else { return };
-        let (now, mut out) = (env.now(), Vec::new());
+        let (now, spares, mut out) = (env.now(), core.size().spares, Vec::new());
         {
             // S13: this holds the lock over the whole step. So earlier reports count before the core proposes a member,
             // and a proposed member counts before the next report is added.
@@ -364,10 +372,16 @@ impl Replica {
             for (slave, state) in notes.take(*epoch) {
                 core.step(now, master::Input::Metadata { slave, state }, &mut out);
             }
+            for (_, slave, lag) in notes.lags.drain(..).filter(|report| report.0 == *epoch) {
+                core.step(now, master::Input::UpdateLag { slave, lag }, &mut out);
+            }
             core.step(now, input, &mut out);
             if published_members.replace(core.members_version()) != Some(core.members_version()) {
                 self.published.required_replicas.send_replace(Some(MaximalSet::of(*epoch, core)));
             }
+        }
+        if core.size().spares != spares {
+            self.open_gate();
         }
         for output in out {
             self.perform_master(env, output);
@@ -396,8 +410,11 @@ impl Replica {
                 self.published.pending_acks.advance(offset);
             }
             master::Output::Propose { set, set_epoch } => {
-                let fences = *mastership.core.in_sync().committed() == set;
-                let purpose = if fences { ProposalPurpose::Fence } else { ProposalPurpose::Change };
+                let purpose = match mastership.core.becomes_spare(&set) {
+                    Some(id) => ProposalPurpose::SetAside(id),
+                    None if *mastership.core.in_sync().committed() == set => ProposalPurpose::Fence,
+                    None => ProposalPurpose::Change,
+                };
                 if mastership.logged_proposal.replace((set.clone(), set_epoch)) != mastership.logged_proposal {
                     let (epoch, leavers) = (mastership.epoch.get(), mastership.core.leavers(env.now()));
                     info!(epoch, ?set, set_epoch, ?purpose, ?leavers, "proposing a SyncStateSet");

@@ -291,7 +291,7 @@ impl Replication {
             (self.controllers.clone().filter(|_| master.id == id)?, self.shared.store.max_offset());
         let call = {
             let _runtime = self.runtime.enter();
-            node::task::spawn(async move { controllers.reaches(&master, wait).await })
+            node::task::spawn(async move { controllers.reaches(&master.address, wait).await })
         };
         Some(call.await.ok()? || self.shared.store.max_offset() > end)
     }
@@ -553,6 +553,11 @@ impl Replication {
     /// without them.
     pub fn report_metadata(&self, epoch: Epoch, slave: BrokerId, state: MetadataState) {
         self.shared.published.metadata_reports.lock().add(epoch, slave, state);
+    }
+
+    /// Reports how much later than the fastest slave this one has stored an update of the tables.
+    pub fn report_update_lag(&self, epoch: Epoch, slave: BrokerId, lag: Millis) {
+        self.shared.published.metadata_reports.lock().lags.push((epoch, slave, lag));
     }
 
     /// The replicas that must have a change of topics or groups before it is acknowledged (S13). A proposed member

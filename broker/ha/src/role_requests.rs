@@ -10,7 +10,7 @@ use crate::replica::sync_state_set::{CommittedSet, ProposalOutcome};
 use crate::replica::{ProposalPurpose, ReplicaEvent};
 use crate::role_source::RoleSource;
 use crate::shared::Shared;
-use crate::{Role, RoleState};
+use crate::{Role, RoleState, neighbours};
 use node::clock::monotonic_ms;
 use node::properties::with_origins;
 use node::task;
@@ -67,6 +67,8 @@ impl RoleRequests {
             it.spawn(it.clone().identify(controllers.clone(), promised));
             it.spawn(end.clone().run_until_cancelled_owned(controllers.clone().look_up()));
             it.spawn(end.clone().run_until_cancelled_owned(controllers.clone().watch_groups()));
+            let measuring = neighbours::measure(it.shared.clone(), controllers.clone());
+            it.spawn(end.clone().run_until_cancelled_owned(measuring));
             it.spawn(end.run_until_cancelled_owned(it.clone().heartbeat_loops(controllers.clone())));
         }
         it
@@ -271,6 +273,7 @@ fn current_heartbeat(shared: &Shared) -> Heartbeat {
         lacks_nameserver: shared.lacks_nameserver.load(Ordering::Relaxed),
         has_wrong_address: shared.has_wrong_address.load(Ordering::Relaxed),
         is_full: shared.is_full.load(Ordering::Relaxed),
+        latencies: *shared.latencies.lock(),
         pace: None,
     }
 }

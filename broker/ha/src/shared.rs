@@ -4,9 +4,11 @@ use crate::HaConfig;
 use crate::HaStatus;
 use crate::files::epoch_file::EpochFile;
 use crate::files::other_log_file::OtherLogFile;
+use crate::neighbours::Latencies;
 use crate::replica::published::Published;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use node::clock::monotonic_ms;
+use parking_lot::Mutex;
 use proto::Offset;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -46,6 +48,7 @@ pub(crate) struct Shared {
     /// Since when the replica waits for the disk of its epoch files, on the monotonic clock. The largest number if it
     /// does not. That disk may be another one than the store's, which is probed.
     pub writes_since: AtomicU64,
+    pub latencies: Mutex<Latencies>,
 }
 
 impl Shared {
@@ -69,6 +72,7 @@ impl Shared {
             served_at: AtomicU64::new(monotonic_ms()),
             replicated_at: AtomicU64::new(monotonic_ms()),
             writes_since: AtomicU64::new(u64::MAX),
+            latencies: Mutex::default(),
         }
     }
 

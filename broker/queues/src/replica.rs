@@ -212,7 +212,7 @@ impl Replica {
     }
 
     pub fn check_size_of_set(&self) -> Result<(), TooFewInSync> {
-        self.replication.required_replicas().borrow().as_ref().map_or(Ok(()), |set| set.committed.check())
+        self.replication.required_replicas().borrow().as_ref().map_or(Ok(()), |set| set.committed.admit())
     }
 
     /// Whether this set's controllers keep a declaration.

@@ -10,11 +10,8 @@ use proto::topic::{SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, TRANSACTION_GR
 pub fn warn(broker: &Broker) {
     static WARNINGS: LogLimiter = LogLimiter::new();
     // A replica that still copies has an old progress.
-    let is_member = {
-        let role = broker.role.borrow();
-        role.sync_state_set.contains(&role.broker_id)
-    };
-    let at_most = if is_member && broker.config.has_controllers() { count(broker) } else { 0 };
+    let has_copied = broker.role.borrow().is_member_or_spare();
+    let at_most = if has_copied && broker.config.has_controllers() { count(broker) } else { 0 };
     if at_most > 0 {
         let advice = "follow `Copy a replica anew` in docs/RECOVERY.md";
         let what = "this replica lacks the log files of delayed messages, timers or open transactions. As master it \

@@ -212,7 +212,7 @@ async fn limit_truncated(broker: &Arc<Broker>, space: Space) -> bool {
 fn is_catching_up(broker: &Broker) -> bool {
     let may_join = broker.config.has_controllers() && !broker.config.async_learner;
     let role = broker.replication.state().borrow().clone();
-    may_join && !role.sync_state_set.contains(&role.broker_id)
+    may_join && !role.is_member_or_spare()
 }
 
 /// How many bytes of cut parts may stay. On an almost full disk it is 1 % of the disk at most, because a log that was

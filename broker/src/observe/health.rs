@@ -32,7 +32,8 @@ fn in_sync(server: &Server) -> Result<String, String> {
     if !broker.replication.copies_master() || broker.replication.trouble().is_some() {
         return Err("slave, but it does not copy its master's log".into());
     }
-    match role.sync_state_set.contains(&role.broker_id) || broker.config.async_learner {
+    let is_ready_spare = role.is_spare && !broker.store.is_far_behind();
+    match role.sync_state_set.contains(&role.broker_id) || is_ready_spare || broker.config.async_learner {
         true => Ok(name),
         false => Err("slave, but not in the SyncStateSet yet".into()),
     }

@@ -356,7 +356,12 @@ async fn apply(
 ) -> Result<Vec<String>, SyncError> {
     let topics_changed = settings.as_ref().is_some_and(|settings| settings.changes_topics());
     let is_reset = updates.iter().any(|update| update.has_reset());
+    let only_syncs_journal = settings.is_none() && updates.iter().all(|update| !update.is_snapshot());
+    let began = node::clock::monotonic_ms();
     let removed_topics = broker.catalog.apply(epoch, settings, updates).await?;
+    if only_syncs_journal {
+        broker.store.count_sync(node::clock::monotonic_ms().saturating_sub(began));
+    }
     if is_reset {
         // Consumers may read from this replica.
         broker.groups.long_polling().wake_all();

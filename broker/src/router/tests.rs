@@ -40,7 +40,7 @@ impl OldMaster {
 
         let replica = Arc::new(Published::default());
         replica.publish_role(RoleState { role: Role::Master, master_epoch: Epoch(1), ..RoleState::default() });
-        replica.open_gate(1, ha::SetSize { members: 3, minimum: 2 });
+        replica.open_gate(1, ha::SetSize { members: 3, minimum: 2, spares: 0 });
         let events = tokio::sync::mpsc::channel(1).0;
         let detached =
             DetachedReplica { published: replica.clone(), events, boot_id: String::new(), promised: Epoch(1) };

@@ -35,6 +35,7 @@ mod wake;
 pub use disk::{DiskAccess, DiskObserver};
 pub use index::{FoundByKey, IndexSize, keys};
 pub use log::damage::{Damage, DamageCounts, DamageKind, RepairResult, SkipResult};
+pub use log::sync_times::SyncTimes;
 pub use queues::LOST_AND_FOUND;
 pub use queues::delay_levels::DelayLevels;
 pub use queues::read::ByTags;

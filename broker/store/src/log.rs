@@ -18,6 +18,7 @@ mod readable;
 mod retention;
 pub(crate) mod scan;
 mod scrub;
+pub(crate) mod sync_times;
 pub(crate) mod truncate;
 mod uncached;
 

@@ -114,6 +114,7 @@ pub(crate) struct Health {
     pub is_far_behind: AtomicBool,
     /// Whether the last flush has taken long.
     pub flushes_slowly: AtomicBool,
+    pub syncs: parking_lot::Mutex<crate::SyncTimes>,
     /// When [`Store::count_tail`] last took a step, in monotonic milliseconds.
     pub counted_ms: AtomicU64,
 }

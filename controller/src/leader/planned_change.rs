@@ -9,6 +9,7 @@
 
 use crate::raft::RaftError;
 use crate::replicas::{BrokerSet, Cause, MovedBy, NoSuccessor, Outcome, Refusal, SetSummary, Successor};
+use proto::body::Slowness;
 use proto::header::HoldWritesRequest;
 use proto::{BrokerId, Millis, Offset};
 
@@ -31,6 +32,8 @@ pub enum Reason {
     Stopping,
     /// The target is the preferred replica (`enablePreferredMaster`).
     Preferred,
+    /// The master is much slower than the target.
+    Slow(Slowness),
 }
 
 /// Why a switchover failed. After a [`RaftError`] mastership may have moved all the same.
@@ -93,6 +96,7 @@ impl PlannedChange {
             Reason::Drain => Cause::Switchover { drained_to, by: MovedBy::Drain },
             Reason::Stopping => Cause::Switchover { drained_to, by: MovedBy::Stop },
             Reason::Preferred => Cause::Preferred { drained_to },
+            Reason::Slow(slowness) => Cause::Slow { drained_to, slowness },
         })
     }
 

@@ -5,16 +5,25 @@
 //! over at once count. When a member has been preferred for `preferredMasterDelayMills` without a break, a switchover
 //! makes it master (S10). A switchover holds writes, so a member that lags first catches up while they go on.
 //!
+//! A master that is [much slower](super::latency) than a member hands over to that one after two seconds, also without
+//! `enablePreferredMaster`. No member is preferred that would then have to do so.
+//!
 //! Only one set moves at a time, because each move changes the numbers for the next one. A move lowers the priority,
 //! evens out the masters per host, or lowers the id and leaves the rest as it was. So the moves come to an end.
 
 use super::{Liveness, MonitoredSet, Output, Settings};
+use proto::body::Slowness;
 use proto::{BrokerId, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a master stays while a nameserver registers only other members. Replicas register every 30 s, so they
 /// notice a silent nameserver that far apart.
 const WITHOUT_NAMESERVER: Millis = 35_000;
+
+/// How long a master has to be much slower than a member, beyond the seconds that the replicas have measured.
+const SLOW_MASTER_DELAY: Millis = 2_000;
+/// The pause between two such moves. It limits the harm if it is the load that makes each master slow.
+const SLOW_MASTER_PAUSE: Millis = 60_000;
 
 /// A member that lags by more does not take over yet. This is half of the time that a master gives it to drain.
 const LONGEST_LAG: Millis = 500;
@@ -40,6 +49,8 @@ pub(super) struct FailbackCandidate {
     since: Millis,
     /// Whether its time has come, and only its lag keeps it waiting.
     is_catching_up: bool,
+    /// What is slow about the master, if that is the reason.
+    slowness: Option<Slowness>,
 }
 
 /// The moves of all sets.
@@ -94,7 +105,11 @@ impl Liveness {
             return;
         }
         self.failbacks.moving = Some(broker_set.to_owned());
-        out.push(Output::FailBack { broker_set: broker_set.to_owned(), from, to: failback.to });
+        let FailbackCandidate { to, slowness, .. } = failback;
+        if slowness.is_some() {
+            set.keeps_slow_master_until = now + SLOW_MASTER_PAUSE;
+        }
+        out.push(Output::FailBack { broker_set: broker_set.to_owned(), from, to, slowness });
     }
 
     /// Ends a move, with or without success. A failed one is tried again after the whole delay.
@@ -125,20 +140,28 @@ impl Liveness {
 
 impl MonitoredSet {
     fn failback_candidate(&self, now: Millis, settings: &Settings, hosts: &MastersByHost) -> Option<FailbackCandidate> {
-        let to = self.preferred(now, settings, hosts).filter(|it| Some(*it) != self.view.master)?;
-        Some(self.failback.filter(|it| it.to == to).unwrap_or(FailbackCandidate {
-            to,
-            since: now,
-            is_catching_up: false,
-        }))
+        let master = self.view.master?;
+        let members = self.ranked_members(now, settings, hosts);
+        let slowness = |id, other| {
+            let [own, other] = [id, other].map(|id| self.statuses.get(&id).map(|status| status.latencies));
+            own?.much_slower_than(other?)
+        };
+        let faster = || members.iter().find_map(|id| Some((*id, Some(slowness(master, *id)?))));
+        let preferred = || members.iter().find(|id| slowness(**id, master).is_none()).map(|id| (*id, None));
+        let (to, slowness) = match faster().filter(|_| now >= self.keeps_slow_master_until) {
+            Some(faster) => faster,
+            None => self.failback_delay(settings).and(preferred()).filter(|(id, _)| *id != master)?,
+        };
+        let is_same = |before: &FailbackCandidate| (before.to, before.slowness.is_some()) == (to, slowness.is_some());
+        let first = FailbackCandidate { to, since: now, is_catching_up: false, slowness };
+        Some(FailbackCandidate { slowness, ..self.failback.filter(is_same).unwrap_or(first) })
     }
 
-    /// The preferred member. `None` without a failback delay, while elections are paused or delayed, or a proposal is
-    /// pending. Also `None` if the master is drained, unhealthy, or a broker of RocketMQ's, which cannot drain its log.
-    fn preferred(&self, now: Millis, settings: &Settings, hosts: &MastersByHost) -> Option<BrokerId> {
-        let master = self.view.master?;
-        let untouched = self.failback_delay(settings).is_none()
-            || now < self.paused_until(settings)
+    /// The members that could lead, the preferred one first. There are none while elections are paused or delayed, or a
+    /// proposal is pending. Nor if the master is drained, unhealthy, or RocketMQ's, which cannot drain its log.
+    fn ranked_members(&self, now: Millis, settings: &Settings, hosts: &MastersByHost) -> Vec<BrokerId> {
+        let Some(master) = self.view.master else { return Vec::new() };
+        let untouched = now < self.paused_until(settings)
             || now < self.election_backoff.until
             || self.proposed.is_some()
             || self.view.replicas.get(&master).is_none_or(|it| !it.is_baton());
@@ -148,7 +171,7 @@ impl MonitoredSet {
             electable && !self.view.drained.contains(&id)
         };
         if untouched || !fit(master) {
-            return None;
+            return Vec::new();
         }
         let own_host = self.view.master_host();
         let rank = |id: BrokerId| {
@@ -161,7 +184,8 @@ impl MonitoredSet {
         let is_rescue = self.statuses.get(&master).is_some_and(|it| it.impairments.lacks_nameserver);
         let is_frozen = |id| id != master && self.view.is_frozen(id, now as i64 + settings.wall_ahead);
         let members = members.filter(|id| is_rescue || !is_frozen(*id));
-        members.filter_map(|id| Some((is_frozen(id), rank(id)?))).min().map(|it| it.1.id)
+        let ranked: BTreeSet<_> = members.filter_map(|id| Some((is_frozen(id), rank(id)?))).collect();
+        ranked.into_iter().map(|(_, rank)| rank.id).collect()
     }
 
     pub(super) fn awaits_catch_up(&self, id: BrokerId) -> bool {
@@ -169,7 +193,8 @@ impl MonitoredSet {
     }
 
     pub(super) fn failback_due(&self, settings: &Settings) -> Option<Millis> {
-        Some(self.failback?.since + self.failback_delay(settings)?)
+        let FailbackCandidate { since, slowness, .. } = self.failback?;
+        Some(since + if slowness.is_some() { SLOW_MASTER_DELAY } else { self.failback_delay(settings)? })
     }
 
     /// How long a member has to be preferred. A master that clients do not find hands over also without failback.

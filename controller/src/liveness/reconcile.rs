@@ -63,6 +63,7 @@ impl MonitoredSet {
             suspicion: Default::default(),
             election_backoff: Default::default(),
             failback: None,
+            keeps_slow_master_until: 0,
         }
     }
 

@@ -2,7 +2,12 @@
 
 use super::{FAILED_DISK_AGE, Liveness, MonitoredSet, ReplicaStatus};
 use crate::replicas::explain::{HealthState, ReplicaHealth};
+use proto::body::Slowness;
 use proto::{BrokerId, Millis};
+use std::collections::BTreeSet;
+
+/// A master does not count on a spare that lags by more.
+const MAX_SPARE_LAG: Millis = 10_000;
 
 impl Liveness {
     /// The health of all registered replicas of a set, in id order.
@@ -19,17 +24,25 @@ impl Liveness {
             },
         };
         let candidate = |id| set.statuses.get(&id).map(|it| set.candidate(now, id, it));
-        set.view
-            .replicas
-            .keys()
-            .map(|id| ReplicaHealth { id: *id, state: state(*id), candidate: candidate(*id) })
-            .collect()
+        let slowness = |id| set.statuses.get(&id).map_or(Slowness::Other, |it| it.latencies.slowness());
+        let health = |id| ReplicaHealth { id, state: state(id), candidate: candidate(id), slowness: slowness(id) };
+        set.view.replicas.keys().copied().map(health).collect()
     }
 
     /// Whether clients can write to a set, as far as this controller knows: its master lives and has begun its epoch.
     pub fn is_served(&self, now: Millis, broker_set: &str) -> bool {
         let Some(set) = self.sets.get(broker_set) else { return false };
         set.view.master.is_some_and(|id| set.is_alive(now, self.leading_since, id) && !set.is_behind(now, id))
+    }
+
+    /// The spares that could join the SyncStateSet within seconds.
+    pub fn ready_spares(&self, now: Millis, broker_set: &str) -> BTreeSet<BrokerId> {
+        let lag = |id| {
+            let status = self.status(broker_set, id).filter(|status| status.is_electable(now))?;
+            self.lags.of(broker_set, id, status.heard?, status.max_offset)
+        };
+        let spares = self.view(broker_set).into_iter().flat_map(|set| &set.spares).copied();
+        spares.filter(|id| lag(*id).is_some_and(|lag| lag.ms <= MAX_SPARE_LAG)).collect()
     }
 
     fn state(&self, now: Millis, status: &ReplicaStatus) -> HealthState {

@@ -1,6 +1,6 @@
 //! What a controller knows of one replica's process.
 
-use super::{Pace, Probed, Settings};
+use super::{Latencies, Pace, Probed, Settings};
 use crate::replicas::{Impairments, Replica, newest_epoch};
 use proto::release::{FormatVersion, Release};
 use proto::{BrokerId, Epoch, Millis, Offset};
@@ -55,6 +55,7 @@ pub struct Heartbeat {
     pub min_offset: Option<i64>,
     /// `brokerZone`, if the replica reports it.
     pub zone: Option<String>,
+    pub latencies: Latencies,
     /// `asyncLearner`: the replica must not become master.
     pub is_learner: bool,
     pub profile: Profile,
@@ -130,6 +131,7 @@ pub struct ReplicaStatus {
     /// How long the disk has taken no write, if that is too long.
     pub stalled: Option<Millis>,
     pub zone: Option<String>,
+    pub latencies: Latencies,
     pub(super) is_learner: bool,
     /// Those that it has reported.
     pub(super) impairments: Impairments,
@@ -167,15 +169,16 @@ impl ReplicaStatus {
         }
     }
 
-    /// Notes a heartbeat. True if the set must be reconciled: the replica was silent before, or its disk has stalled or
-    /// recovered.
+    /// Notes a heartbeat. True if the set must be reconciled: the replica was silent before, its disk has stalled or
+    /// recovered, or it is slower or faster than it was.
     pub(super) fn on_heartbeat(&mut self, now: Millis, heartbeat: &Heartbeat, settings: &Settings) -> bool {
         let stalled = heartbeat.disk_probe_age.filter(|_| heartbeat.is_stalled(settings));
         let must_reconcile = self.connection.is_none()
             || self.is_quiet(now)
             || !self.is_fresh(now, None)
             || heartbeat.impairments.has_damage != self.impairments.has_damage
-            || stalled.is_some() != self.stalled.is_some();
+            || stalled.is_some() != self.stalled.is_some()
+            || heartbeat.latencies.slowness() != self.latencies.slowness();
         *self = ReplicaStatus {
             connection: Some(heartbeat.connection),
             heard: Some(now),
@@ -193,6 +196,7 @@ impl ReplicaStatus {
             min_in_sync: heartbeat.min_in_sync,
             stalled,
             zone: heartbeat.zone.clone(),
+            latencies: heartbeat.latencies,
             is_learner: heartbeat.is_learner,
             impairments: heartbeat.impairments,
             min_offset: heartbeat.min_offset,

@@ -133,6 +133,14 @@ enum Step {
         /// The replica leaves its pace to the controller, and announces this interval.
         #[arg(key)]
         every: Option<Millis>,
+        /// How long a sync usually takes, and in the worst second.
+        #[arg(key)]
+        sync: Option<Millis>,
+        #[arg(key)]
+        worst: Option<Millis>,
+        /// The round trip to the nearest other replica.
+        #[arg(key)]
+        nearest: Option<Millis>,
     },
     /// All replicas send heartbeats each 50 ms for this time. Prints the last answer to replica 1.
     Steady {
@@ -289,6 +297,9 @@ fn beat(id: BrokerId, strict: bool, every: Option<Millis>) -> Step {
         boot: Some(format!("b{id}")),
         strict: Some(strict),
         every,
+        sync: None,
+        worst: None,
+        nearest: None,
         epoch: None,
         end: None,
         disk: None,
@@ -328,7 +339,12 @@ fn told(output: &Output) -> String {
         Output::Notify { id, .. } => format!("notify {id}"),
         Output::CheckIndirectly { id, .. } => format!("ask the other controllers about {id}"),
         Output::AskWitnesses(it) => format!("ask the witnesses of {}, who wait {} ms", it.master, it.wait),
-        Output::FailBack { broker_set, from, to } => format!("{broker_set} returns from {from} to {to}"),
+        Output::FailBack { broker_set, from, to, slowness: None } => {
+            format!("{broker_set} returns from {from} to {to}")
+        }
+        Output::FailBack { broker_set, from, to, slowness: Some(why) } => {
+            format!("{broker_set} moves from {from} to {to}: {why}")
+        }
         Output::TransferLeadership { to } => format!("hand the leadership over to {to}"),
         Output::Flapping { changes, wait, .. } => format!("flapping: {changes} changes, wait {wait}"),
     }
@@ -504,6 +520,9 @@ impl goldenscript::Runner for Table {
                 strict,
                 failed,
                 every,
+                sync,
+                worst,
+                nearest,
             } => Input::Heartbeat(Heartbeat {
                 broker_set: set.clone().unwrap_or(broker_set),
                 id: *id,
@@ -524,6 +543,10 @@ impl goldenscript::Runner for Table {
                 remembered_version: 0,
                 min_offset: None,
                 zone: zone.clone(),
+                latencies: Latencies {
+                    sync: sync.map(|usual| Latency { usual, worst: worst.unwrap_or(usual) }),
+                    neighbour: nearest.map(|usual| Latency { usual, worst: usual }),
+                },
                 is_learner: *learner == Some(true),
                 profile: if *strict == Some(true) { Profile::Strict } else { Profile::Relaxed },
                 raft_lease: if lease.as_deref() == Some("lost") { RaftLease::NotHeld } else { RaftLease::Held },

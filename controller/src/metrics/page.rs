@@ -7,6 +7,9 @@ use crate::rpc::Service;
 use node::clock::wall_ms;
 use node::metrics::{Gauges, Labels, page};
 use node::shared_page::Headers;
+use proto::BrokerId;
+use proto::body::Slowness;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
@@ -122,6 +125,7 @@ fn broker_sets(gauges: &mut Gauges, sets: &[SetSnapshot]) {
     gauges.many("baton_replica_lag_bytes", help, lags(|it| it.bytes as f64));
     let help = "Age of the first byte of the master's log that this replica lacks";
     gauges.many("baton_replica_lag_seconds", help, lags(|it| it.ms as f64 / 1000.0));
+    placement(gauges, sets, labels);
 }
 
 /// Bytes of all files below a folder. A file that vanishes meanwhile counts as 0.
@@ -133,4 +137,32 @@ fn size(folder: &Path) -> u64 {
         Err(_) => 0,
     };
     entries.flatten().map(size).sum()
+}
+
+/// Which replicas sends do not wait for, and in how many zones the others are.
+fn placement(gauges: &mut Gauges, sets: &[SetSnapshot], labels: impl Fn(&SetSnapshot) -> Labels + Copy) {
+    let spares = sets.iter().flat_map(|set| {
+        set.replicas.iter().filter(|(_, replica)| replica.alive).filter_map(move |(id, replica)| {
+            let status = replica.status.as_ref()?;
+            let cause = match set.set.spare(*id, Some(status.latencies.slowness()))? {
+                Slowness::Disk { .. } => "disk",
+                Slowness::Distance { .. } if status.zone.is_some() => "zone",
+                Slowness::Distance { .. } => "network",
+                Slowness::Other => "other",
+            };
+            let more = [("broker_id", id.to_string()), ("cause", cause.to_owned())];
+            Some((labels(set).into_iter().chain(more).collect(), 1.0))
+        })
+    });
+    gauges.many("baton_replica_spare", "1 for a replica that no send waits for, because it is slow", spares);
+    let zones = |set: &SetSnapshot, ids: Vec<&BrokerId>| {
+        let zone = |id| set.replicas.get(id)?.status.as_ref()?.zone.clone();
+        ids.into_iter().filter_map(zone).collect::<BTreeSet<_>>().len()
+    };
+    let has_one_zone = |set: &SetSnapshot| {
+        zones(set, set.replicas.keys().collect()) > 1 && zones(set, set.set.sync_state_set.iter().collect()) == 1
+    };
+    let help = "1 if the replicas are in several zones, and the members of the SyncStateSet in one";
+    let in_one_zone = sets.iter().map(|set| (labels(set), f64::from(has_one_zone(set))));
+    gauges.many("baton_sync_state_set_in_one_zone", help, in_one_zone);
 }

@@ -397,6 +397,7 @@ mod tests {
             remembered_version: 0,
             min_offset: None,
             zone: None,
+            latencies: Default::default(),
             is_learner: false,
             profile: Profile::Strict,
             raft_lease: RaftLease::Held,

@@ -5,6 +5,7 @@ use super::cause::Cause;
 use super::command::Register;
 use super::event_log::{EventKind, EventLog, RoleChange};
 use super::log_comparison::{self, LogComparison};
+use proto::body::Slowness;
 use proto::header::DERIVED_MINIMUM;
 use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,9 @@ pub struct BrokerSet {
     /// Replicas that count for acknowledgement and election.
     pub sync_state_set: BTreeSet<BrokerId>,
     pub sync_state_set_epoch: i32,
+    /// Replicas that have left it only because they are slow, and join when they are needed. Since format 6.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub spares: BTreeSet<BrokerId>,
     /// Replicas that left the SyncStateSet while nothing could be acknowledged without them (S7).
     pub eligible: BTreeSet<BrokerId>,
     /// Replicas that had every acknowledged message when the present or last master was elected. They still have it if
@@ -145,6 +149,8 @@ impl BrokerSet {
             (known(&self.sync_state_set), "members of the SyncStateSet are registered"),
             (known(&self.eligible), "eligible replicas are registered"),
             (known(&self.complete_before), "replicas that were complete are registered"),
+            (known(&self.spares), "spares are registered"),
+            (self.spares.is_disjoint(&self.sync_state_set), "spares are outside the SyncStateSet"),
             (known(&self.drained), "drained replicas are registered"),
             (self.eligible.is_disjoint(&self.sync_state_set), "eligible replicas are outside the SyncStateSet"),
             (
@@ -176,6 +182,11 @@ impl BrokerSet {
         (self.min_in_sync == DERIVED_MINIMUM).then_some(if self.has_had_three { 2 } else { 1 })
     }
 
+    /// What is slow about a replica, if it is a spare. `measured` is what its heartbeats say.
+    pub fn spare(&self, id: BrokerId, measured: Option<Slowness>) -> Option<Slowness> {
+        self.spares.contains(&id).then(|| measured.unwrap_or(Slowness::Other))
+    }
+
     pub fn is_below_min(&self) -> bool {
         self.sync_state_set.len() < self.minimum()
     }
@@ -191,6 +202,7 @@ impl BrokerSet {
             true => before.filter(|it| !new.contains(it)).collect(),
             false => BTreeSet::new(),
         };
+        self.spares.retain(|id| !new.contains(id));
         self.sync_state_set = new;
         self.sync_state_set_epoch += 1;
     }

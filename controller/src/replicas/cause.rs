@@ -1,5 +1,6 @@
 //! Why a broker set got another master, or lost it.
 
+use proto::body::Slowness;
 use proto::{BrokerId, Offset};
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +49,11 @@ pub enum Cause {
     /// Mastership returned to the preferred replica (`enablePreferredMaster`), after the old master had drained (S10).
     Preferred {
         drained_to: Offset,
+    },
+    /// The old master was much slower than a member, and has drained first (S10). Since format 6.
+    Slow {
+        drained_to: Offset,
+        slowness: Slowness,
     },
 }
 

@@ -68,6 +68,7 @@ impl BrokerSet {
         self.complete_before.retain(|id| !ids.contains(id));
         self.frozen.retain(|id, _| !ids.contains(id));
         self.drained.retain(|id| !ids.contains(id));
+        self.spares.retain(|id| !ids.contains(id));
         let members = self.sync_state_set.len();
         self.sync_state_set.retain(|id| !ids.contains(id));
         if self.sync_state_set.len() != members {

@@ -151,6 +151,9 @@ pub struct AlterSyncStateSet {
     pub alive: BTreeSet<BrokerId>,
     /// `minInSyncReplicas` of the master, if the master reports it (S7).
     pub min_in_sync: Option<i32>,
+    /// The member that leaves only because it is slow. Since format 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare: Option<BrokerId>,
     #[serde(default)]
     pub at_ms: i64,
 }

@@ -122,6 +122,10 @@ pub enum SetChangeCause {
     Master {
         id: BrokerId,
     },
+    /// The master has made a slow member a spare. Since format 6.
+    Slow {
+        id: BrokerId,
+    },
     /// The controller removed members that are proven dead (S6).
     ProofOfDeath,
     /// A member restarted, and may have lost acknowledged messages (S7).

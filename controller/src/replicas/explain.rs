@@ -10,6 +10,7 @@ use super::event_log::{Event, EventKind, Operation, RoleChange, SetChangeCause};
 use super::log_comparison::LogComparison;
 use super::outcome::ids;
 use jiff::Timestamp;
+use proto::body::Slowness;
 use proto::{BrokerId, Epoch};
 use std::collections::BTreeSet;
 
@@ -20,6 +21,8 @@ pub struct ReplicaHealth {
     pub state: HealthState,
     /// What an election would compare, by its last heartbeat.
     pub candidate: Option<Candidate>,
+    /// What is slow about it, if it is a spare.
+    pub slowness: Slowness,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,7 +226,9 @@ fn follows_restore(set: &BrokerSet, change: &RoleChange) -> bool {
     let has_served = |it: &EventKind| match it {
         EventKind::Role(it) if it.epoch >= change.epoch => Some(false),
         EventKind::Role(it) => it.promoted_ms.map(|_| true),
-        EventKind::SyncStateSet { trigger: SetChangeCause::Master { .. }, .. } => Some(true),
+        EventKind::SyncStateSet { trigger: SetChangeCause::Master { .. } | SetChangeCause::Slow { .. }, .. } => {
+            Some(true)
+        }
         _ => None,
     };
     since.find_map(|it| has_served(&it.what)) != Some(true)
@@ -320,12 +325,16 @@ fn cause_text(cause: &Cause, from: Option<BrokerId>) -> String {
         Cause::Preferred { drained_to } => {
             format!("it returned to the preferred replica, after that one had the whole log (up to {drained_to})")
         }
+        Cause::Slow { drained_to, slowness } => {
+            format!("{master} was slow ({slowness}), and its successor had the whole log (up to {drained_to})")
+        }
     }
 }
 
 fn trigger_text(trigger: SetChangeCause) -> String {
     match trigger {
         SetChangeCause::Master { id } => format!("master {id} asked"),
+        SetChangeCause::Slow { id } => format!("broker {id} kept sends waiting, and goes on copying as a spare"),
         SetChangeCause::ProofOfDeath => "the removed replica's process has ended".to_owned(),
         SetChangeCause::UncleanRestart { id } => {
             format!("broker {id} restarted and may have lost bytes it had acknowledged")
@@ -396,9 +405,10 @@ fn current_state(set: &BrokerSet, now: &[ReplicaHealth], waiting: &ElectionDelay
     let mut text = String::from("Now:");
     for it in now {
         let member = match (set.sync_state_set.contains(&it.id), set.eligible.contains(&it.id)) {
-            (true, _) => "in the SyncStateSet",
-            (false, true) => "eligible",
-            (false, false) => "not in the SyncStateSet",
+            (true, _) => "in the SyncStateSet".to_owned(),
+            (false, true) => "eligible".to_owned(),
+            (false, false) if set.spares.contains(&it.id) => format!("a spare because {}", it.slowness),
+            (false, false) => "not in the SyncStateSet".to_owned(),
         };
         let drained = if set.drained.contains(&it.id) { ", drained by an operator" } else { "" };
         text += &format!(" broker {} is {}, {member}{drained};", it.id, health_text(it.state));
@@ -571,7 +581,12 @@ mod tests {
         let set = BrokerSet { sync_state_set: [BrokerId(1)].into(), ..BrokerSet::default() };
         let told = advice(
             &set,
-            &[ReplicaHealth { id: BrokerId(1), state: HealthState::Learner, candidate: None }],
+            &[ReplicaHealth {
+                id: BrokerId(1),
+                state: HealthState::Learner,
+                candidate: None,
+                slowness: Slowness::Other,
+            }],
             &ElectionDelay::default(),
         );
         assert!(told.contains("`asyncLearner=false`") && !told.contains("--unclean"), "{told}");
@@ -588,7 +603,7 @@ mod tests {
                 let impairments =
                     crate::replicas::Impairments { is_unreachable: id == BrokerId(3), ..Default::default() };
                 let candidate = Candidate { id, epoch, max_offset, impairments, ..Candidate::default() };
-                ReplicaHealth { id, state: HealthState::Alive, candidate: Some(candidate) }
+                ReplicaHealth { id, state: HealthState::Alive, candidate: Some(candidate), slowness: Slowness::Other }
             };
             advice(&set, &[(1, 1, 900), (3, 2, 500), (4, 2, 500), (5, 2, 400)].map(alive), &ElectionDelay::default())
         };

@@ -35,6 +35,7 @@ pub struct SetSummary {
     pub sync_state_set_epoch: i32,
     pub derived_minimum: Option<usize>,
     pub lossy_epoch: Option<Epoch>,
+    pub spares: BTreeSet<BrokerId>,
 }
 
 impl SetSummary {
@@ -45,6 +46,7 @@ impl SetSummary {
             sync_state_set_epoch,
             minimum: self.derived_minimum,
             lossy_epoch: self.lossy_epoch,
+            spares: self.spares.clone(),
         }
     }
 }
@@ -64,6 +66,7 @@ impl From<&BrokerSet> for SetSummary {
             sync_state_set_epoch: set.sync_state_set_epoch,
             derived_minimum: set.derived_minimum(),
             lossy_epoch: set.events.lossy_epoch(set.began_with_messages),
+            spares: set.spares.clone(),
         }
     }
 }

@@ -17,7 +17,7 @@ pub struct Successor {
     pub to: BrokerId,
     /// Bytes that the successor lacked by the last heartbeats.
     pub lag: Offset,
-    /// Live members besides the present master.
+    /// Live members and spares besides the present master.
     pub in_sync_others: usize,
     /// See [`Candidate::lacks_files`].
     pub lacks_files: bool,
@@ -78,7 +78,8 @@ impl BrokerSet {
             return Err(NoSuccessor::MasterCannotDrain { broker_set, id: from });
         }
         let end = |id| alive.iter().find(|it| it.id == id).map_or(0, |it| it.max_offset);
-        let others = alive.iter().filter(|it| it.id != from && self.sync_state_set.contains(&it.id));
+        let copies = &self.sync_state_set | &self.spares;
+        let others = alive.iter().filter(|it| it.id != from && copies.contains(&it.id));
         let lacks_files = alive.iter().any(|it| it.id == to && it.impairments.lacks_files);
         let lag = end(from).saturating_sub(end(to)).max(0);
         Ok(Successor { from, to, lag, in_sync_others: others.count(), lacks_files })
@@ -96,6 +97,9 @@ impl BrokerSet {
     /// Why this replica cannot take over now.
     fn unfit(&self, alive: &[Candidate], id: BrokerId, at_ms: i64) -> Option<&'static str> {
         let candidate = alive.iter().find(|it| it.id == id);
+        if self.spares.contains(&id) {
+            return Some("is a spare, because it is slow: it joins the SyncStateSet when it is fast again or needed");
+        }
         if !self.sync_state_set.contains(&id) {
             return Some("is not in the SyncStateSet: wait until it has caught up");
         }
@@ -114,14 +118,15 @@ impl BrokerSet {
         }
     }
 
-    /// Fails if draining this replica would leave fewer members than the set needs. A replica outside the SyncStateSet
-    /// can always be drained.
+    /// Fails if draining this replica would leave fewer members and spares than the set needs. Any other replica can
+    /// always be drained.
     pub fn check_drain(&self, id: BrokerId) -> Result<(), Refusal> {
         if !self.replicas.contains_key(&id) {
             return Err(Refusal::IdNotRegistered { broker_set: self.name.clone(), id });
         }
-        let left = self.sync_state_set.iter().filter(|it| **it != id && !self.drained.contains(it)).count();
-        if self.sync_state_set.contains(&id) && left < self.minimum() {
+        let copies = &self.sync_state_set | &self.spares;
+        let left = copies.iter().filter(|it| **it != id && !self.drained.contains(it)).count();
+        if copies.contains(&id) && left < self.minimum() {
             let (broker_set, min_in_sync) = (self.name.clone(), self.minimum());
             return Err(Refusal::DrainBelowMinimum { broker_set, id, left, min_in_sync });
         }

@@ -31,7 +31,10 @@ impl Request {
                 (Operation::Registration, Some(it.id), trigger, it.at_ms)
             }
             RaftCommand::Elect(it) => (Operation::Election, it.broker_id, SetChangeCause::Election, it.at_ms),
-            RaftCommand::AlterSyncStateSet(it) => of_master(it.master, it.at_ms),
+            RaftCommand::AlterSyncStateSet(it) => match it.spare {
+                Some(id) => (Operation::SyncStateSet, Some(it.master), SetChangeCause::Slow { id }, it.at_ms),
+                None => of_master(it.master, it.at_ms),
+            },
             RaftCommand::Fence(it) => of_master(it.master, it.at_ms),
             RaftCommand::RemoveDead(it) => (Operation::SyncStateSet, None, SetChangeCause::ProofOfDeath, it.at_ms),
             RaftCommand::Clean(it) => (Operation::Cleaning, None, SetChangeCause::Cleaned, it.at_ms),

@@ -146,6 +146,10 @@ impl BrokerSet {
     /// Ends the mastership of the replica's old process (S2). If that one may have lost acknowledged messages, the
     /// replica leaves the SyncStateSet (S7).
     fn on_restart(&mut self, index: u64, command: &Register) {
+        // The new process may have much to copy, so nobody can count on it. The new version tells the master.
+        if self.spares.remove(&command.id) {
+            self.sync_state_set_epoch += 1;
+        }
         if self.master == Some(command.id) {
             self.end_mastership(index, command.at_ms, Cause::Restarted, Vec::new());
         }

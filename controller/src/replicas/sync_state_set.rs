@@ -12,6 +12,7 @@ impl Replicas {
         let set = self.sets.get_mut(&command.broker_set).ok_or(Refusal::AlterUnknownSet)?;
         set.check_alter(&command)?;
         set.min_in_sync = command.min_in_sync.unwrap_or(set.min_in_sync);
+        set.spares.extend(command.spare.filter(|id| set.sync_state_set.contains(id)));
         set.replace_sync_state_set(command.sync_state_set);
         set.revision = index;
         Ok(Outcome::Altered(SetSummary::from(&*set)))

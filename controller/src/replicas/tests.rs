@@ -116,6 +116,8 @@ enum Step {
         alive: String,
         #[arg(key)]
         min: Option<i32>,
+        #[arg(key)]
+        spare: Option<BrokerId>,
     },
     Fence {
         #[arg(key)]
@@ -274,8 +276,9 @@ impl Machine {
                 detected_ms: self.at() - 5,
                 at_ms: at.unwrap_or_else(|| self.at()),
             }),
-            Step::Alter { set, by, epoch, set_epoch, alive, min } => {
+            Step::Alter { set, by, epoch, set_epoch, alive, min, spare } => {
                 RaftCommand::AlterSyncStateSet(AlterSyncStateSet {
+                    spare: *spare,
                     broker_set,
                     master: *by,
                     master_epoch: *epoch,
@@ -363,7 +366,12 @@ impl Machine {
                 ms => HealthState::Silent { for_ms: ms.parse().ok() },
             };
             let id = id.parse().ok()?;
-            Some(ReplicaHealth { id, state, candidate: Some(Candidate { id, ..Candidate::default() }) })
+            Some(ReplicaHealth {
+                id,
+                state,
+                candidate: Some(Candidate { id, ..Candidate::default() }),
+                slowness: proto::body::Slowness::Other,
+            })
         };
         let lives = lives.split(',').filter_map(life).collect::<Vec<_>>();
         let at = at.map(|it| 1_795_262_400_000 + it * 1_000);

@@ -13,6 +13,7 @@ impl BrokerSet {
     pub(super) fn withdraw_master(&mut self, index: u64, at_ms: i64) {
         let complete = std::mem::take(&mut self.complete_before);
         if !complete.is_empty() {
+            self.spares.retain(|id| !complete.contains(id));
             self.sync_state_set = complete;
             self.sync_state_set_epoch += 1;
             self.eligible.clear();

@@ -3,7 +3,7 @@
 use super::{Failure, Service, json, refused, unexpected};
 use crate::config::Config;
 use crate::leader::{Leader, LeaderEnvironment, Registration};
-use crate::liveness::{Heartbeat, Pace, Profile, RaftLease, version_limit};
+use crate::liveness::{Heartbeat, Latencies, Latency, Pace, Profile, RaftLease, version_limit};
 use crate::replicas::{ApplyBrokerId, Impairments, Outcome, newest_epoch};
 use node::clock::wall_ms;
 use node::remoting::Reply;
@@ -207,6 +207,8 @@ pub fn decode_heartbeat(
     let default_timeout = config.default_heartbeat_timeout_mills as i64;
     let millis = |it: i64| it.clamp(0, LONGEST_TIMEOUT) as u64;
     let round_trip = it.round_trip_mills.map_or(0, millis);
+    let latency =
+        |usual: Option<i64>, worst: Option<i64>| Some(Latency { usual: millis(usual?), worst: millis(worst?) });
     Ok(Heartbeat {
         broker_set: it.broker_name,
         id,
@@ -233,6 +235,10 @@ pub fn decode_heartbeat(
         },
         min_offset: it.min_offset,
         zone: it.broker_zone.filter(|it| !it.is_empty()),
+        latencies: Latencies {
+            sync: latency(it.sync_mills, it.worst_sync_mills),
+            neighbour: latency(it.neighbour_mills, it.worst_neighbour_mills),
+        },
         is_learner: it.async_learner == Some(true),
         profile: if it.all_ack_in_sync_state_set == Some(true) { Profile::Strict } else { Profile::Relaxed },
         raft_lease,

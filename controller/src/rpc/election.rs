@@ -87,8 +87,8 @@ impl<E: LeaderEnvironment> BrokerRequests<'_, E> {
             let fence = Fence { broker_set, master, master_epoch, sync_state_set_epoch, at_ms: wall_ms() };
             self.leader.propose(RaftCommand::Fence(fence)).await?
         } else {
-            let asked =
-                AlterRequest { broker_set, master, master_epoch, sync_state_set: members, sync_state_set_epoch };
+            let (sync_state_set, spare) = (members, header.spare_broker_id);
+            let asked = AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch, spare };
             self.leader.alter(asked).await?
         };
         match outcome {
@@ -112,7 +112,7 @@ fn elected(answer: Frame, summary: &SetSummary, broker_member_group: Option<Brok
         master_ha_address: summary.master_ha_address.clone(),
         master_boot_id: summary.master_boot_id.clone(),
     };
-    let SyncStateSet { sync_state_set, minimum, lossy_epoch, .. } = summary.members();
-    let body = ElectMasterResponseBody { broker_member_group, sync_state_set, minimum, lossy_epoch };
+    let SyncStateSet { sync_state_set, minimum, lossy_epoch, spares, .. } = summary.members();
+    let body = ElectMasterResponseBody { broker_member_group, sync_state_set, minimum, lossy_epoch, spares };
     answer.with_header(&header).with_body(json(&body))
 }

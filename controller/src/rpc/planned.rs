@@ -126,6 +126,9 @@ impl Service {
         let mut planned = BTreeMap::<&str, BrokerSet>::new();
         for (set, id) in targets {
             let after = planned.entry(&set.name).or_insert_with(|| set.clone());
+            let name = set.name.clone();
+            let ready = self.monitor.query(move |now, table| table.monitor.liveness.ready_spares(now, &name));
+            after.spares = ready.await.unwrap_or_default();
             if !after.drained.contains(id) {
                 after.check_drain(*id).map_err(|why| Failure::Text(code_of(&why), why.to_string()))?;
                 after.drained.insert(*id);

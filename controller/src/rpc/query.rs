@@ -2,6 +2,7 @@
 
 use super::{Failure, Service, json};
 use crate::config::Flavour;
+use crate::liveness::ReplicaStatus;
 use crate::replicas::BrokerSet;
 use proto::body::{BrokerReplicasInfo, ReplicaIdentity, ReplicasInfo};
 use proto::code::response;
@@ -74,12 +75,14 @@ impl Service {
         }
         let sets = self.monitor.query(move |now, table| {
             let liveness = &table.monitor.liveness;
-            let seen = |name: &String| Some((liveness.view(name)?.clone(), liveness.heard(now, name)));
-            names.iter().filter_map(seen).collect::<Vec<_>>()
+            let seen = |name: String| {
+                let info =
+                    replicas_info(liveness.view(&name)?, &liveness.heard(now, &name), |id| liveness.status(&name, id));
+                Some((name, info))
+            };
+            names.into_iter().filter_map(seen).collect()
         });
-        let sets = sets.await.unwrap_or_default();
-        let table = sets.iter().map(|(set, alive)| (set.name.clone(), replicas_info(set, alive))).collect();
-        let body = BrokerReplicasInfo { replicas_info_table: table };
+        let body = BrokerReplicasInfo { replicas_info_table: sets.await.unwrap_or_default() };
         Ok(success(staleness).with_body(json(&body)))
     }
 }
@@ -93,13 +96,19 @@ pub(super) fn success(staleness: Option<Millis>) -> Frame {
 }
 
 /// The set as CONTROLLER_GET_SYNC_STATE_DATA describes it.
-pub fn replicas_info(set: &BrokerSet, alive: &BTreeSet<BrokerId>) -> ReplicasInfo {
+pub fn replicas_info<'a>(
+    set: &BrokerSet,
+    alive: &BTreeSet<BrokerId>,
+    status: impl Fn(BrokerId) -> Option<&'a ReplicaStatus>,
+) -> ReplicasInfo {
     let identities = set.replicas.iter().map(|(id, it)| ReplicaIdentity {
         alive: alive.contains(id),
         broker_address: it.address.clone(),
         broker_id: *id,
         broker_name: set.name.clone(),
         ha_address: it.ha_address.clone(),
+        zone: status(*id).and_then(|status| status.zone.clone()),
+        spare: set.spare(*id, status(*id).map(|status| status.latencies.slowness())),
     });
     let (in_sync_replicas, not_in_sync_replicas) =
         identities.partition(|it| set.sync_state_set.contains(&it.broker_id));

@@ -1,8 +1,9 @@
 //! Bodies of requests to the controllers, and of their answers.
 
-use crate::{BrokerId, Epoch};
+use crate::{BrokerId, Epoch, Millis};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// In the runtime information of a master that refuses sends: how many members its SyncStateSet needs.
 pub const MINIMUM_KEY: &str = "batonMinInSync";
@@ -19,6 +20,9 @@ pub struct SyncStateSet {
     /// Baton: the newest epoch whose master may have lacked acknowledged messages.
     #[serde(rename = "batonLossyEpoch", skip_serializing_if = "Option::is_none")]
     pub lossy_epoch: Option<Epoch>,
+    /// Baton: the replicas that have left only because they are slow. They join when they are needed.
+    #[serde(rename = "batonSpares", skip_serializing_if = "BTreeSet::is_empty")]
+    pub spares: BTreeSet<BrokerId>,
 }
 
 /// The addresses of a broker set (`BrokerMemberGroup`). The keys of `broker_addrs` are ids. They are written in quotes,
@@ -45,6 +49,9 @@ pub struct ElectMasterResponseBody {
     /// See [`SyncStateSet::lossy_epoch`].
     #[serde(rename = "batonLossyEpoch", skip_serializing_if = "Option::is_none")]
     pub lossy_epoch: Option<Epoch>,
+    /// See [`SyncStateSet::spares`].
+    #[serde(rename = "batonSpares", skip_serializing_if = "BTreeSet::is_empty")]
+    pub spares: BTreeSet<BrokerId>,
 }
 
 /// Body of the answer to CONTROLLER_GET_SYNC_STATE_DATA (1006), by broker set.
@@ -77,4 +84,36 @@ pub struct ReplicaIdentity {
     /// Baton: `brokerIP2:haListenPort`. Absent for RocketMQ's brokers, and in the answers of RocketMQ's controllers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ha_address: Option<String>,
+    /// Baton: its `brokerZone`.
+    #[serde(rename = "batonZone", skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Baton: what is slow about it, if it is a [spare](SyncStateSet::spares).
+    #[serde(rename = "batonSpare", skip_serializing_if = "Option::is_none")]
+    pub spare: Option<Slowness>,
+}
+
+/// Why a replica would make sends wait longer than the others of its set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Slowness {
+    Disk {
+        sync_ms: Millis,
+    },
+    Distance {
+        round_trip_ms: Millis,
+    },
+    /// Neither of those two explains it.
+    Other,
+}
+
+impl fmt::Display for Slowness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Slowness::Disk { sync_ms } => write!(f, "a send waits {sync_ms} ms for its disk"),
+            Slowness::Distance { round_trip_ms } => {
+                write!(f, "a round trip to the nearest other replica takes {round_trip_ms} ms")
+            }
+            Slowness::Other => f.write_str("it acknowledges late, as with a busy processor or lost packets"),
+        }
+    }
 }

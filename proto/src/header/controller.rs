@@ -19,6 +19,8 @@ header! {
         /// Baton: the set gets a new version and stays the same otherwise. Then no earlier proposal against the old
         /// version can be committed any more.
         fence: Option<bool> = "fence",
+        /// Baton: the member that leaves only because it is slow, and becomes a spare.
+        spare_broker_id: Option<BrokerId> = "spareBrokerId",
     }
     pub struct AlterSyncStateSetResponse {
         new_sync_state_set_epoch: i32 = "newSyncStateSetEpoch",
@@ -199,6 +201,12 @@ header! {
         interval_mills: Option<i64> = "intervalMills",
         /// Baton: how long such a sender has waited for this controller's last answer.
         round_trip_mills: Option<i64> = "roundTripMills",
+        /// Baton: how long a send has lately waited for this replica's disk, usually and in the worst second.
+        sync_mills: Option<i64> = "syncMills",
+        worst_sync_mills: Option<i64> = "worstSyncMills",
+        /// Baton: the same for the round trip to the nearest replica that could have the second copy.
+        neighbour_mills: Option<i64> = "neighbourMills",
+        worst_neighbour_mills: Option<i64> = "worstNeighbourMills",
     }
     /// Baton: the answer to a heartbeat.
     pub struct BrokerHeartbeatResponse {

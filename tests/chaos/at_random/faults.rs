@@ -66,6 +66,8 @@ pub static FAULTS: &[Fault] = &[
     any("impair master", |chaos, at| chaos.impair(&at.master)),
     any("impair slave", |chaos, at| chaos.impair(&at.slave)),
     any("impair controller leader", |chaos, at| chaos.impair(&at.leader)),
+    any("move master away", |chaos, at| chaos.move_away(&at.master)),
+    any("move slave away", |chaos, at| chaos.move_away(&at.slave)),
     any("wipe slave", |chaos, at| chaos.wipe(&at.slave)),
     of_ours("a new replica joins", |chaos, _| chaos.join()),
     of_ours("expire files", |chaos, _| chaos.expire_files()),
@@ -125,7 +127,7 @@ pub enum Undo {
 /// How many milliseconds a clock is moved: as time services do, as people do, and as a wrong time zone does.
 const CLOCK_STEPS_MS: [i64; 6] = [1_000, 10_000, 60_000, 600_000, 3_600_000, 10_800_000];
 /// How many milliseconds a sync of a slow disk takes.
-const SYNC_TAKES_MS: [u64; 4] = [200, 500, 1_000, 2_500];
+const SYNC_TAKES_MS: [u64; 5] = [20, 200, 500, 1_000, 2_500];
 
 impl Chaos {
     /// Returns the present roles. If there is no master or leader, another process takes its place.
@@ -229,6 +231,11 @@ impl Chaos {
     /// Delays and loses packets. If the kernel can do neither, nothing happens. That is reported once at the start.
     fn impair(&mut self, name: &str) {
         self.network.impair(name);
+    }
+
+    /// Puts a host into a zone that is 30 ms away.
+    fn move_away(&mut self, name: &str) {
+        self.network.move_away(name).expect("a TAP device");
     }
 
     /// Kills the broker and removes its store, so it returns without its log and its id.

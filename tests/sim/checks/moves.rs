@@ -26,7 +26,7 @@ impl GroundTruth {
             return;
         };
         match (&change.cause, change.from) {
-            (Cause::Switchover { .. } | Cause::Preferred { .. }, _) => {
+            (Cause::Switchover { .. } | Cause::Preferred { .. } | Cause::Slow { .. }, _) => {
                 self.planned.insert(set.master_epoch);
             }
             (Cause::ConnectionClosedAndRefused, Some(id)) => {

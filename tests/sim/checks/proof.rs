@@ -159,7 +159,11 @@ impl GroundTruth {
         let Some(from) = change.from else { return };
         let is_unable = self.proof.brokers.get(&from).is_some_and(|it| self.proof.unable.contains(it));
         let why = match change.cause {
-            Cause::First | Cause::Designated { .. } | Cause::Switchover { .. } | Cause::Preferred { .. } => return,
+            Cause::First
+            | Cause::Designated { .. }
+            | Cause::Switchover { .. }
+            | Cause::Preferred { .. }
+            | Cause::Slow { .. } => return,
             Cause::Cleaned | Cause::NoMaster => return,
             Cause::DiskStalled { .. } if is_unable => return,
             // Another process of this replica has registered.

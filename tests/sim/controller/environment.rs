@@ -7,6 +7,8 @@ use crate::java::Implementation;
 use crate::mutants::Mutant;
 use crate::net::Port;
 use crate::packet::{Packet, Request, SetId};
+use controller::leader::LeaderEnvironment;
+use controller::leader::planned_change::Reason;
 use controller::liveness::{self, Input, Probed};
 use controller::monitor::{self, MonitorEnvironment, ReportOutcome};
 use controller::raft::MembershipRequest;
@@ -92,8 +94,14 @@ impl MonitorEnvironment for SimulatedEnvironment<'_> {
         }
     }
 
-    fn fail_back(&mut self, set: Arc<BrokerSet>, _: BrokerId) {
-        unreachable!("no replica of {} is preferred: see `config`", set.name);
+    fn fail_back(&mut self, set: Arc<BrokerSet>, to: BrokerId, reason: Reason) {
+        self.ctx.say(self.it.node, format_args!("moves the mastership of set {} to {to}: {reason:?}", set.name));
+        // A slow master gets no second move for a minute, so the monitor need not wait for the end of this one.
+        self.known.push(Input::FailbackEnded { broker_set: set.name.clone() });
+        if let Some(it) = &self.it.process {
+            let (env, leader) = (it.tasks.environment(), it.tasks.leader());
+            env.spawn(async move { drop(leader.switch_over(&set, Some(to), reason).await) });
+        }
     }
 }
 

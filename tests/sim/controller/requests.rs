@@ -176,7 +176,8 @@ impl Controller {
 async fn describe_set(leader: &Leader<SimulatedProcess>, command: &Frame) -> Option<Frame> {
     let [name]: [String; 1] = proto::json::from_slice(&command.body).ok()?;
     let set = leader.set(name.clone()).await.ok()??;
-    let body = BrokerReplicasInfo { replicas_info_table: [(name, replicas_info(&set, &set.sync_state_set))].into() };
+    let body =
+        BrokerReplicasInfo { replicas_info_table: [(name, replicas_info(&set, &set.sync_state_set, |_| None))].into() };
     Some(Frame::response(response::SUCCESS).with_body(proto::json::to_vec(&body)))
 }
 
@@ -238,7 +239,8 @@ async fn serve(
             })
         }
         Request::Alter { master, epoch: master_epoch, set: sync_state_set, set_epoch: sync_state_set_epoch } => {
-            let asked = AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch };
+            let asked =
+                AlterRequest { broker_set, master, master_epoch, sync_state_set, sync_state_set_epoch, spare: None };
             leader.alter(asked).await.map(reply_to)
         }
         Request::Elect { id } => elect(Some(id), ElectMode::Best).await,

@@ -192,6 +192,7 @@ impl Display for Act {
                 Promises::Written => write!(f, "fill {who} for {}", Ms(*lasts)),
                 Promises::Refused => write!(f, "fill {who} for {} refusing promises", Ms(*lasts)),
             },
+            Act::Delay { who, by, lasts } => write!(f, "delay {who} by {} for {}", Ms(*by), Ms(*lasts)),
             Act::Jump { who, by_ms } => write!(f, "jump {who} by {by_ms} ms"),
             Act::Order(order) => write!(f, "{order}"),
             Act::Ambush { point, wait, act } => {
@@ -232,7 +233,7 @@ fn order(verb: &str, whom: &str) -> Read<Option<Order>> {
 }
 
 const FORMS: &str = "`kill B1 for 40 ms`, `crash B1 after 7 outputs for 40 ms`, `power off B1 for 40 ms keeping 30 %`, \
-                     `pause B1 for 40 ms`, `freeze B1 for 400 ms`, \
+                     `pause B1 for 40 ms`, `freeze B1 for 400 ms`, `delay B1 by 15 ms for 4000 ms`, \
                      `cut B1 <> all-C1, B1 > C1 for 40 ms healing over 20 ms`, \
                      `break B1 and controllers`, `wipe B1 for 40 ms`, `fill B1 for 40 ms`, \
                      `fill B1 for 40 ms refusing promises`, \
@@ -289,6 +290,11 @@ impl FromStr for Act {
             }),
             "restore" => parts(" after ").and_then(|(who, lasts)| remount(who, Meanwhile::SameStore, lasts)),
             "expire" => Ok(Act::Expire { who: rest.parse()? }),
+            "delay" => {
+                let (who, rest) = parts(" by ")?;
+                let Some((by, lasts)) = rest.split_once(" for ") else { return bad(text, FORMS) };
+                Ok(Act::Delay { who: who.parse()?, by: time(by)?, lasts: time(lasts)? })
+            }
             "jump" => {
                 let (who, by) = parts(" by ")?;
                 let by_ms = by.trim().strip_suffix("ms").and_then(|it| it.trim().parse().ok());

@@ -45,6 +45,7 @@ impl World {
                 self.ctx.heal(from, to);
             }
         }
+        self.ctx.net.end_delays();
         self.brokers.iter_mut().for_each(|it| it.disk.make_room());
         for node in (0..self.ctx.profile.controllers + self.brokers.len()).map(NodeId) {
             self.go_on(node);

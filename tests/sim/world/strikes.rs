@@ -106,6 +106,10 @@ impl World {
             Act::Pause { who, lasts } => self.each(who, node_id, |world, node| world.pause(node, lasts)),
             Act::Freeze { who, lasts } => self.each(who, node_id, |world, node| world.freeze(node, lasts)),
             Act::Cut { ways, lasts, healing } => self.cut(&ways, node_id, lasts, healing),
+            Act::Delay { who, by, lasts } => self.each(who, node_id, |world, node| {
+                world.ctx.say(node, format_args!("its packets take {by} µs longer"));
+                world.ctx.net.delay(node, by, world.ctx.now + lasts);
+            }),
             Act::Break { a, b } => {
                 let (some, others) = (self.meant(a, node_id), self.meant(b, node_id));
                 for (a, b) in some.iter().flat_map(|a| others.iter().map(|b| (*a, *b))).filter(|it| it.0 != it.1) {

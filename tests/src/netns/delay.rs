@@ -1,4 +1,4 @@
-//! Delays all packets of a [`Network`] at random, also where the kernel has no netem.
+//! Puts a distance between hosts of a [`Network`], also where the kernel has no netem.
 //!
 //! Each host gets a second hardware address for each other host, which leads to a TAP device on the bridge. This
 //! process reads the frames there, and later sends them on to the true address.
@@ -19,18 +19,31 @@ const DIRECT: [u8; 3] = [0x02, 0xba, 0x70];
 const DETOUR: [u8; 3] = [0x02, 0xba, 0x71];
 const DEVICE: &str = "delay";
 
+/// The round trip between a far host and the others.
+const ROUND_TRIP: Duration = Duration::from_millis(30);
+
 impl Network {
-    /// Delays each packet by 0 to twice `mean`, until [`Network::heal`]. Packets between two hosts keep their order.
-    /// The device and its threads last as long as this process.
-    pub fn delay(&self, mean: Duration) -> Result<(), String> {
+    /// Puts a host 30 ms away from all others but the test's, until [`Network::heal`]. The device and its threads last
+    /// as long as this process.
+    pub fn move_away(&self, host: &str) -> Result<(), String> {
+        self.detour.get_or_init(|| self.open_detour()).clone()?;
+        let (far, others) = (self.host(host), self.names().map(|name| self.host(name)).collect::<Vec<_>>());
+        self.set_neighbors(far, others.iter().copied(), detour)?;
+        others.iter().try_for_each(|other| self.set_neighbors(other, [far].into_iter(), detour))
+    }
+
+    fn open_detour(&self) -> Result<(), String> {
         let hub = self.hub();
         let tap = std::thread::scope(|it| it.spawn(|| open_tap(&hub)).join()).expect("it does not panic");
         let tap = Arc::new(tap.map_err(|why| format!("no TAP device can be made: {why}"))?);
         batch(Some(&hub), &format!("link set {DEVICE} master bridge\nlink set {DEVICE} up\n"))?;
-        std::thread::spawn(move || relay(&tap, mean));
-        let detour = |it: &Host| it.hardware_address().replacen(":70:", ":71:", 1);
-        self.hosts.values().try_for_each(|it| self.set_neighbors(it, self.hosts.values(), detour))
+        std::thread::spawn(move || relay(&tap));
+        Ok(())
     }
+}
+
+fn detour(host: &Host) -> String {
+    host.hardware_address().replacen(":70:", ":71:", 1)
 }
 
 /// Moves the calling thread into the namespace.
@@ -48,14 +61,14 @@ fn open_tap(namespace: &str) -> io::Result<File> {
     Ok(tap)
 }
 
-fn relay(tap: &Arc<File>, mean: Duration) {
+fn relay(tap: &Arc<File>) {
     let (mut paths, mut frame) = (BTreeMap::new(), [0; 2_048]);
     while let Ok(length) = (&**tap).read(&mut frame) {
         if frame.starts_with(&DETOUR) {
             // The receiver's address comes first. From the sender's the bridge learns where the detour is.
             frame[..3].copy_from_slice(&DIRECT);
             frame[6..9].copy_from_slice(&DETOUR);
-            let due = Instant::now() + mean.mul_f64(rand::random_range(0.0..2.0));
+            let due = Instant::now() + ROUND_TRIP / 2;
             let path = paths.entry((frame[5], frame[11])).or_insert_with(|| open_path(tap.clone()));
             let _ended = path.send((due, frame[..length].to_vec()));
         }

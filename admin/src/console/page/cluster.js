@@ -154,7 +154,8 @@ function problems(set, master, ofControllers) {
   const warnings = [
     ofControllers,
     some("Not heard", it => !it.alive),
-    some("Not in sync", it => it.alive && !set.syncStateSet.includes(it.brokerId)),
+    some("Not in sync", it => it.alive && !set.syncStateSet.includes(it.brokerId) && !it.spareBecause),
+    ...set.replicas.map(it => it.alive && it.spareBecause && `Replica ${it.brokerId} is a spare: ${it.spareBecause}.`),
     some("Disk stalled", it => it.diskStalledMs != null),
     some("Disk nearly full", it => it.server?.status?.diskUsedRatio > DISK_NEARLY_FULL),
     ...(master?.laggingGroups ?? []).map(it => `Group ${it.group} is ${span(it.ageMs)} behind in ${it.topic}, which keeps `

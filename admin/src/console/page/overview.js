@@ -88,7 +88,7 @@ function firstMessage() {
 function brokerSet(set) {
   const isMaster = it => it.brokerId === set.masterBrokerId;
   const role = it => !it.alive ? ["bad", "down"] : isMaster(it) ? ["good", "master"]
-    : set.syncStateSet.includes(it.brokerId) ? ["info", "in sync"] : ["warn", "behind"];
+    : set.syncStateSet.includes(it.brokerId) ? ["info", "in sync"] : ["warn", it.spareBecause ? "spare" : "behind"];
   const lag = it => !it.alive ? (it.heardMsAgo === null ? "never heard" : `silent ${span(it.heardMsAgo)}`)
     : isMaster(it) ? "–" : bytes(it.lagBytes) + (it.lagMs > 2000 ? `, ${span(it.lagMs)}` : "");
   const status = it => (it.alive ? it.server?.status : null);

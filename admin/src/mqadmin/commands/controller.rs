@@ -78,7 +78,7 @@ mod tests {
             broker_address: format!("127.0.0.1:1091{broker_id}"),
             broker_id,
             broker_name: "broker-a".into(),
-            ha_address: None,
+            ..Default::default()
         }
     }
 

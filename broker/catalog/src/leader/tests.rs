@@ -8,7 +8,7 @@ use std::path::Path;
 test_each_file::test_each_path! { in "./broker/catalog/src/leader/scripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    goldenscript::run(&mut Stage { leader: Leader::new(EPOCH, 1_000), set: None, now: 0 }, path)
+    goldenscript::run(&mut Stage { leader: Leader::new(EPOCH, 1_000), set: None, now: 0, shows_lags: false }, path)
         .unwrap_or_else(|error| panic!("{}: {error}", path.display()));
 }
 
@@ -16,7 +16,8 @@ const EPOCH: Epoch = Epoch(4);
 
 #[derive(goldenscript::Command)]
 enum Step {
-    /// The other possible members, as in `"2 3j 4u"`: `j` is RocketMQ's, and the kind of `u` is unknown.
+    /// The other possible members, as in `"2 3j 4u"`: `j` is RocketMQ's, and the kind of `u` is unknown. `5s`
+    /// is a spare instead.
     Members(String),
     /// The same, but the leader has not heard of it yet.
     Proposed(String),
@@ -40,6 +41,7 @@ enum Step {
         #[arg(key, optional)]
         learner: bool,
     },
+    ShowLags,
     Saving(BrokerId),
     Disconnect(BrokerId),
     Sleep(Millis),
@@ -51,6 +53,7 @@ struct Stage {
     leader: Leader,
     set: Option<MaximalSet>,
     now: Millis,
+    shows_lags: bool,
 }
 
 impl goldenscript::Runner for Stage {
@@ -62,10 +65,11 @@ impl goldenscript::Runner for Stage {
             Step::Members(names) | Step::Proposed(names) => self.set = Some(set(names)),
             Step::Deposed => self.set = None,
             Step::Sleep(ms) => self.now += ms,
+            Step::ShowLags => self.shows_lags = true,
             _ => {}
         }
         let input = match *step {
-            Step::Proposed(_) => return Ok(String::new()),
+            Step::Proposed(_) | Step::ShowLags => return Ok(String::new()),
             Step::Check(settings) => return Ok(format!("{:?}\n", self.leader.check_members(version(settings, 0)))),
             Step::Members(_) | Step::Deposed => Input::Members(self.set.clone()),
             Step::Settings(settings) => Input::Published(version(settings, 0)),
@@ -87,7 +91,8 @@ impl goldenscript::Runner for Stage {
             seen = outputs.len();
             self.leader.step(self.now, Input::Members(self.set.clone()), &mut outputs);
         }
-        Ok(outputs.iter().map(|output| format!("{output:?}\n")).collect())
+        let is_shown = |output: &&Output| self.shows_lags || !matches!(output, Output::Lag(..));
+        Ok(outputs.iter().filter(is_shown).map(|output| format!("{output:?}\n")).collect())
     }
 }
 
@@ -100,9 +105,11 @@ fn set(names: &str) -> MaximalSet {
         };
         (name[..1].parse().expect("an id"), kind)
     };
+    let (spares, members): (Vec<_>, Vec<_>) = names.split_whitespace().partition(|name| name.ends_with('s'));
     MaximalSet {
         epoch: EPOCH,
-        others: names.split_whitespace().map(member).collect(),
-        committed: ha::SetSize { members: 1, minimum: 1 },
+        others: members.into_iter().map(member).collect(),
+        committed: ha::SetSize { members: 1, minimum: 1, spares: 0 },
+        spares: spares.iter().map(|name| member(name).0).collect(),
     }
 }

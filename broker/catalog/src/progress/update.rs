@@ -63,7 +63,7 @@ impl Edit {
 }
 
 impl Update {
-    pub(crate) fn is_snapshot(&self) -> bool {
+    pub fn is_snapshot(&self) -> bool {
         matches!(self.edits.first(), Some(Edit::Snapshot(_)))
     }
 

@@ -49,9 +49,9 @@ pub(super) fn elected(answer: &Frame) -> Result<Option<BrokerSetView>, RequestEr
         ok(answer)?;
     }
     let header: ElectMasterResponse = answer.header()?;
-    let ElectMasterResponseBody { sync_state_set, minimum, lossy_epoch, .. } = body(answer)?;
+    let ElectMasterResponseBody { sync_state_set, minimum, lossy_epoch, spares, .. } = body(answer)?;
     let sync_state_set_epoch = header.sync_state_set_epoch.unwrap_or(0);
-    let view = view!(header, SyncStateSet { sync_state_set, sync_state_set_epoch, minimum, lossy_epoch });
+    let view = view!(header, SyncStateSet { sync_state_set, sync_state_set_epoch, minimum, lossy_epoch, spares });
     if view.master.is_none() {
         return Err(RequestError::Answer("an election without a master".to_owned()));
     }
@@ -79,7 +79,7 @@ pub(crate) fn notified(header: NotifyBrokerRoleChangedRequest, set: SyncStateSet
 /// `Refused`, because that would mean that the controllers know no fence.
 pub(super) fn never_sent(purpose: ProposalPurpose) -> ProposalOutcome {
     match purpose {
-        ProposalPurpose::Change => ProposalOutcome::Refused,
+        ProposalPurpose::Change | ProposalPurpose::SetAside(_) => ProposalOutcome::Refused,
         ProposalPurpose::Fence => ProposalOutcome::Unknown,
     }
 }

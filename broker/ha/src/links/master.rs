@@ -376,7 +376,7 @@ impl SlaveLink {
     fn producers_wait_for(&self, slave: BrokerId) -> bool {
         let config = &self.shared.config;
         // With fixed roles producers get SLAVE_NOT_AVAILABLE at once.
-        let is_too_small = |SetSize { members, minimum }| {
+        let is_too_small = |SetSize { members, minimum, .. }| {
             config.fixed_role.is_none() && members < config.acknowledgement.smallest_set(minimum)
         };
         let required = self.shared.published.required_replicas.borrow();

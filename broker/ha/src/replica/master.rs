@@ -11,6 +11,10 @@
 //! - Relaxed (`InSyncReplicas`): a number of members, while the master has a lease (S4). Without a lease the maximal
 //!   set is required, too.
 
+mod spares;
+
+pub use spares::Neighbourhood;
+
 use crate::Acknowledgement;
 use crate::replica::lease::Lease;
 use crate::replica::maximal_set::SetSize;
@@ -19,6 +23,7 @@ use crate::replica::slave_probes::{SlaveProbe, Suspicion};
 use crate::replica::sync_state_set::{CommittedSet, ProposalOutcome, SyncStateSetTracker};
 use proto::ha::SlaveKind;
 use proto::{BrokerId, Epoch, Millis, Offset};
+use spares::Spares;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a member may be disconnected before the master proposes its removal. A reconnect takes a few ms. Strict
@@ -104,6 +109,13 @@ pub enum Input {
         slave: BrokerId,
         state: MetadataState,
     },
+    /// A Baton slave has stored an update of the tables so much later than the fastest one.
+    UpdateLag {
+        slave: BrokerId,
+        lag: Millis,
+    },
+    /// Slow slaves become spares only after this has come.
+    Neighbourhood(Neighbourhood),
     /// Whether the set has packs. As master, a broker of RocketMQ's would forget them, so it is no member then.
     HasPacks(bool),
     /// The slave has not answered this [`Output::Probe`].
@@ -203,6 +215,7 @@ pub struct Master {
     /// The members that keep answers to consumers waiting, and when that was reported.
     stalled: BTreeMap<BrokerId, Millis>,
     has_packs: bool,
+    spares: Spares,
     started: Millis,
     own_end: Offset,
     /// The confirm offset. It never falls, and never passes `own_end`.
@@ -239,7 +252,7 @@ enum Fence {
 impl Master {
     /// `confirm` is the confirm offset from before this mastership.
     pub fn new(now: Millis, config: MasterConfig, set: CommittedSet, own_end: Offset, confirm: Offset) -> Master {
-        Master {
+        let mut master = Master {
             in_sync: SyncStateSetTracker::new(config.me, set),
             config,
             slaves: BTreeMap::new(),
@@ -249,6 +262,7 @@ impl Master {
             metadata_behind: BTreeMap::new(),
             stalled: BTreeMap::new(),
             has_packs: false,
+            spares: Spares::default(),
             started: now,
             own_end,
             confirm: confirm.min(own_end),
@@ -257,10 +271,17 @@ impl Master {
             proposed_at: now,
             fence: Fence::Untried,
             joining: Joining::Together,
-        }
+        };
+        master.review_spares(now);
+        master
     }
 
     pub fn step(&mut self, now: Millis, input: Input, out: &mut Vec<Output>) {
+        // The inputs that come with each send leave the spares to the next tick.
+        let reviews_spares = matches!(
+            input,
+            Input::Tick | Input::LinkUp { .. } | Input::LinkDown { .. } | Input::Committed(_) | Input::Proposed(_)
+        );
         match input {
             Input::Appended(end) => self.on_appended(now, end),
             Input::LinkUp { link, slave, kind } => self.on_link_up(now, link, slave, kind, out),
@@ -271,9 +292,14 @@ impl Master {
             Input::Lease { until } => self.lease.grant(until),
             Input::SuspendLease { until } => self.lease.suspend(until),
             Input::Metadata { slave, state } => self.on_metadata(now, slave, state),
+            Input::UpdateLag { slave, lag } => self.spares.on_lag(now, slave, lag),
+            Input::Neighbourhood(neighbourhood) => self.spares.neighbourhood = Some(neighbourhood),
             Input::HasPacks(has_packs) => self.has_packs = has_packs,
             Input::Unanswered(probe) => self.on_unanswered(probe),
             Input::Tick => self.probe_overdue(now, out),
+        }
+        if reviews_spares {
+            self.review_spares(now);
         }
         self.confirm(now, out);
         self.propose(now, out);
@@ -295,7 +321,7 @@ impl Master {
     }
 
     pub fn size(&self) -> SetSize {
-        SetSize { members: self.in_sync_count(), minimum: self.minimum() }
+        SetSize { members: self.in_sync_count(), minimum: self.minimum(), spares: self.spares.available }
     }
 
     /// The other members of the maximal SyncStateSet (S3). The kind is known once a member has connected to this
@@ -312,7 +338,7 @@ impl Master {
         needs_no_copy || has_slave_ahead || self.others().next().is_none()
     }
 
-    /// [`Master::others`] and [`Master::size`] change only together with this version.
+    /// [`Master::others`], [`Master::size`] and [`Master::spares`] change only together with this version.
     pub fn members_version(&self) -> u64 {
         self.members_version
     }
@@ -354,6 +380,7 @@ impl Master {
         }
         slave.connection = Connection::Opened(link);
         slave.kind = kind;
+        self.spares.on_link_up(id);
         self.members_version += 1;
         if kind == SlaveKind::Baton && !self.synced_metadata.contains(&id) {
             self.metadata_behind.entry(id).or_insert(MetadataLag { version: 0, since: now });
@@ -388,12 +415,15 @@ impl Master {
             slave.progress_at = now;
         }
         slave.on_ack(now, link, offset, max_offset);
+        if slave.kind == SlaveKind::Baton {
+            self.spares.on_ack(now, *id, offset);
+        }
     }
 
     /// Calls overdue members, but only where a removal lets sends go on. RocketMQ's slaves cannot be called.
     fn probe_overdue(&mut self, now: Millis, out: &mut Vec<Output>) {
         let MasterConfig { epoch, acknowledgement, max_time_not_catchup_ms: limit, .. } = self.config;
-        let may_shrink = self.in_sync_count() > self.minimum();
+        let may_shrink = self.in_sync_count() + self.spares.available > self.minimum();
         if !self.config.suspects_slaves || acknowledgement != Acknowledgement::AllInSyncStateSet || !may_shrink {
             return;
         }
@@ -564,7 +594,9 @@ impl Master {
             return;
         }
         let committed = self.in_sync.committed();
-        let is_unchanged = !committed.iter().any(|id| self.must_leave(now, *id))
+        let slow_member = self.spares.unneeded.iter().find(|id| committed.contains(id)).copied();
+        let is_unchanged = slow_member.is_none()
+            && !committed.iter().any(|id| self.must_leave(now, *id))
             && !self.slaves.keys().any(|id| self.may_join(now, *id));
         if is_unchanged && self.in_sync.is_certain() {
             return;
@@ -573,7 +605,10 @@ impl Master {
         // The controllers refuse a change as a whole. If one change removed a dead member and added a slave that they
         // do not hear, the dead member would stay.
         if set.len() == committed.len() {
-            set.extend(self.next_to_join(now));
+            match slow_member {
+                Some(id) => _ = set.remove(&id),
+                None => set.extend(self.next_to_join(now)),
+            }
         }
         match set == *self.in_sync.committed() {
             // A proposal is in doubt, and the controllers take no fence. Only a read of the set can help.
@@ -672,6 +707,7 @@ impl Master {
             return false;
         };
         !self.in_sync.committed().contains(&id)
+            && !self.spares.unneeded.contains(&id)
             && self.may_lead(slave.kind)
             && (slave.kind == SlaveKind::Java || self.synced_metadata.contains(&id))
             && ack >= self.config.epoch_start

@@ -4,7 +4,7 @@ use crate::TooFewInSync;
 use crate::replica::master::Master;
 use proto::ha::SlaveKind;
 use proto::{BrokerId, Epoch};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximal SyncStateSet of a mastership: the committed members, and the proposed ones whose refusal is not certain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct MaximalSet {
     /// The members without the master. The kind is known once a member has connected to this master.
     pub others: BTreeMap<BrokerId, Option<SlaveKind>>,
     pub committed: SetSize,
+    /// See [`Master::spares`].
+    pub spares: BTreeSet<BrokerId>,
 }
 
 /// How many members a committed set has, the master included, and how many it needs.
@@ -20,6 +22,8 @@ pub struct MaximalSet {
 pub struct SetSize {
     pub members: usize,
     pub minimum: usize,
+    /// How many spares could join it soon.
+    pub spares: usize,
 }
 
 impl SetSize {
@@ -28,10 +32,15 @@ impl SetSize {
     pub fn check(self) -> Result<(), TooFewInSync> {
         if self.members < self.minimum { Err(TooFewInSync { have: self.members, want: self.minimum }) } else { Ok(()) }
     }
+
+    /// Whether a write may begin. If the set needs a spare for its minimum, the write waits until that one has joined.
+    pub fn admit(self) -> Result<(), TooFewInSync> {
+        if self.members + self.spares >= self.minimum { Ok(()) } else { self.check() }
+    }
 }
 
 impl MaximalSet {
     pub fn of(epoch: Epoch, core: &Master) -> MaximalSet {
-        MaximalSet { epoch, others: core.others().collect(), committed: core.size() }
+        MaximalSet { epoch, others: core.others().collect(), committed: core.size(), spares: core.spares().clone() }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A report may arrive late. So it carries the master epoch, and never replaces a report about a newer epoch.
 
-use proto::{BrokerId, Epoch};
+use proto::{BrokerId, Epoch, Millis};
 use std::collections::BTreeMap;
 
 /// Whether a slave has all that its master has confirmed of the tables. Only then may it join the SyncStateSet.
@@ -19,21 +19,25 @@ pub enum MetadataState {
 
 /// The last report on each slave, for the newest mastership that was reported.
 #[derive(Clone, Debug, Default)]
-pub struct MetadataReports(BTreeMap<BrokerId, (Epoch, MetadataState)>);
+pub struct MetadataReports {
+    states: BTreeMap<BrokerId, (Epoch, MetadataState)>,
+    /// See [`crate::replica::master::Input::UpdateLag`].
+    pub(crate) lags: Vec<(Epoch, BrokerId, Millis)>,
+}
 
 impl MetadataReports {
     /// Adds a report about the mastership at `epoch`. A report about a newer mastership stays.
     pub fn add(&mut self, epoch: Epoch, slave: BrokerId, state: MetadataState) {
-        let known = self.0.get(&slave).map(|(known, _)| *known);
+        let known = self.states.get(&slave).map(|(known, _)| *known);
         if known.is_none_or(|known| known <= epoch) {
-            self.0.insert(slave, (epoch, state));
+            self.states.insert(slave, (epoch, state));
         }
     }
 
     /// Removes all reports, and returns those about the mastership at `epoch`. What a slave has confirmed to another
     /// master proves nothing.
     pub fn take(&mut self, epoch: Epoch) -> impl Iterator<Item = (BrokerId, MetadataState)> + use<> {
-        let all = std::mem::take(&mut self.0).into_iter();
+        let all = std::mem::take(&mut self.states).into_iter();
         all.filter(move |(_, (reported, _))| *reported == epoch).map(|(slave, (_, state))| (slave, state))
     }
 }

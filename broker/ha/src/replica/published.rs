@@ -2,6 +2,7 @@
 
 use crate::pending_acks::PendingAcks;
 use crate::replica::lease::Lease;
+use crate::replica::master::Neighbourhood;
 use crate::replica::maximal_set::{MaximalSet, SetSize};
 use crate::replica::metadata_reports::MetadataReports;
 use crate::replica::slave_probes::SlaveProbes;
@@ -35,6 +36,8 @@ pub struct Published {
     pub required_replicas: watch::Sender<Option<MaximalSet>>,
     /// See [`crate::replica::master::Input::HasPacks`].
     pub has_packs: AtomicBool,
+    /// `None` until it is measured, and if the controllers know no spares.
+    pub neighbourhood: Mutex<Option<Neighbourhood>>,
     pub heartbeats: Heartbeats,
 }
 
@@ -93,6 +96,7 @@ impl Default for Published {
             metadata_reports: Mutex::default(),
             required_replicas: watch::Sender::new(None),
             has_packs: AtomicBool::new(false),
+            neighbourhood: Mutex::default(),
             heartbeats: Heartbeats::default(),
         }
     }
@@ -126,13 +130,13 @@ impl Published {
         LastRole { epoch, sync_state_set }
     }
 
-    /// Admits a write if this replica is the master and its set has its minimum of members.
+    /// Admits a write if this replica is the master and its set has its minimum of members or will soon.
     pub fn admit(&self) -> Result<WritePermit, Refusal> {
         match &**self.gate.load() {
             WriteGate::Closed(why) => Err(Refusal::NotMaster(why.clone())),
             WriteGate::Held => Err(Refusal::NotMaster("another replica is about to be master".to_owned())),
             WriteGate::Open { in_sync, mastership_id } => {
-                in_sync.check()?;
+                in_sync.admit()?;
                 Ok(WritePermit { mastership_id: *mastership_id })
             }
         }

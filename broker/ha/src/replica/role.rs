@@ -589,6 +589,7 @@ impl RoleMachine {
             sync_state_set: self.set.members.clone(),
             sync_state_set_epoch: self.set.set_epoch,
             lossy_epoch: self.set.lossy_epoch,
+            is_spare: self.me.is_some_and(|me| self.set.spares.contains(&me)),
         }));
     }
 

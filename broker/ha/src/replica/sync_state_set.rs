@@ -22,18 +22,22 @@ pub struct CommittedSet {
     pub minimum: Option<usize>,
     /// See [`crate::RoleState::lossy_epoch`].
     pub lossy_epoch: Option<proto::Epoch>,
+    /// See [`SyncStateSet::spares`].
+    pub spares: BTreeSet<BrokerId>,
 }
 
 impl CommittedSet {
     pub fn new(members: impl IntoIterator<Item = BrokerId>, set_epoch: i32) -> CommittedSet {
-        CommittedSet { members: members.into_iter().collect(), set_epoch, minimum: None, lossy_epoch: None }
+        let (members, spares) = (members.into_iter().collect(), BTreeSet::new());
+        CommittedSet { members, set_epoch, minimum: None, lossy_epoch: None, spares }
     }
 }
 
 impl From<SyncStateSet> for CommittedSet {
     fn from(body: SyncStateSet) -> CommittedSet {
-        let SyncStateSet { sync_state_set: members, sync_state_set_epoch: set_epoch, minimum, lossy_epoch } = body;
-        CommittedSet { members, set_epoch, minimum, lossy_epoch }
+        let SyncStateSet { sync_state_set: members, sync_state_set_epoch: set_epoch, minimum, lossy_epoch, spares } =
+            body;
+        CommittedSet { members, set_epoch, minimum, lossy_epoch, spares }
     }
 }
 

@@ -267,7 +267,7 @@ impl Store {
     }
 
     /// See [`Store::set_far_behind`].
-    pub(crate) fn is_far_behind(&self) -> bool {
+    pub fn is_far_behind(&self) -> bool {
         self.health.is_far_behind.load(Ordering::Relaxed)
     }
 

@@ -7,7 +7,7 @@ use crate::recovery::log_folder;
 use crate::sync::{Mutex, MutexGuard};
 use crate::{FlushDiskType, Store, StoreError};
 use node::clock::{monotonic_ms, wall_ms};
-use proto::Offset;
+use proto::{Millis, Offset};
 use std::fs::{File, OpenOptions};
 use std::path::Path;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const BACKLOG_BYTES: Offset = 16 << 20;
 /// A slave's replication thread makes a flush of up to so many bytes itself. The socket has room for as many more.
 const SMALL_FLUSH: Offset = 256 << 10;
 /// It does not after a flush that has taken so long, because it also carries out changes of role.
-const SLOW_FLUSH_MS: u64 = 10;
+const SLOW_FLUSH_MS: Millis = 10;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// While the log grows by so many bytes between two checkpoints, the next one follows at once. A start after a crash
 /// verifies and writes again all that is behind the last one.
@@ -131,7 +131,7 @@ impl Store {
     }
 
     fn flush_to(&self, end: Offset) {
-        let (began, has_work) = (node::clock::monotonic_ms(), self.log.flushed() < end);
+        let (began, has_work) = (monotonic_ms(), self.log.flushed() < end);
         if let Err(error) = self.log.flush_to(end) {
             self.fail(format!(
                 "{}: flush failed: {error}; restart the broker once the disk works",
@@ -139,7 +139,9 @@ impl Store {
             ));
         }
         if has_work {
-            self.health.flushes_slowly.store(node::clock::monotonic_ms() >= began + SLOW_FLUSH_MS, Ordering::Relaxed);
+            let took = monotonic_ms().saturating_sub(began);
+            self.health.flushes_slowly.store(took >= SLOW_FLUSH_MS, Ordering::Relaxed);
+            self.count_sync(took);
         }
         if self.confirms_by_flush() {
             self.wakes.dispatch.wake();

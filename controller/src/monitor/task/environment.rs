@@ -107,23 +107,13 @@ impl MonitorEnvironment for ProcessEnvironment {
     }
 
     /// The view that follows shows whether this has succeeded.
-    fn fail_back(&mut self, set: Arc<BrokerSet>, to: BrokerId) {
+    fn fail_back(&mut self, set: Arc<BrokerSet>, to: BrokerId, reason: Reason) {
         let (monitor, leader) = (self.monitor.clone(), self.leader.clone());
         tokio::spawn(async move {
             let broker_set = set.name.clone();
-            info!(
-                broker_set,
-                from = set.master.map(BrokerId::get),
-                to = to.get(),
-                "mastership returns to the preferred replica"
-            );
-            if let Err(why) = leader.switch_over(&set, Some(to), Reason::Preferred).await {
-                warn!(
-                    broker_set,
-                    to = to.get(),
-                    %why,
-                    "the preferred replica is not master yet; it is tried again later"
-                );
+            info!(broker_set, from = set.master.map(BrokerId::get), to = to.get(), ?reason, "mastership moves");
+            if let Err(why) = leader.switch_over(&set, Some(to), reason).await {
+                warn!(broker_set, to = to.get(), %why, "mastership has not moved; it is tried again later");
             }
             monitor.send_input(Input::FailbackEnded { broker_set }).await;
         });

@@ -123,6 +123,7 @@ async fn toggle(raft: Raft, seed: u64) -> i32 {
             members.insert(slave);
         }
         let alter = AlterSyncStateSet {
+            spare: None,
             broker_set: broker_set.clone(),
             master: BrokerId(1),
             master_epoch: Epoch(1),

@@ -59,6 +59,10 @@ containers:
         value: {{ include "baton.addresses" (dict "root" .root "role" "nameserver") }}
       - name: CONTROLLER_ADDR
         value: {{ include "baton.addresses" (dict "root" .root "role" "controller") }}
+      {{- if and (eq .role "broker") (not (hasKey (.server.env | default dict) "ROCKETMQ_ZONE")) }}
+      - name: ROCKETMQ_ZONE
+        valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+      {{- end }}
       {{- range $name, $value := .server.env }}
       - {name: {{ quote $name }}, value: {{ quote $value }}}
       {{- end }}

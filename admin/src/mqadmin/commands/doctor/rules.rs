@@ -5,7 +5,7 @@ use crate::mqadmin::commands::group_differences;
 use crate::mqadmin::commands::values::Values;
 use client::AdminError;
 use proto::body::MINIMUM_KEY;
-use proto::body::{ClusterInfo, LAGGING_GROUPS_KEY, LaggingGroup, SKIPS_KEY, SkipReason, Skipped};
+use proto::body::{ClusterInfo, LAGGING_GROUPS_KEY, LaggingGroup, SKIPS_KEY, SkipReason, Skipped, Slowness};
 use proto::code::response;
 use proto::weak_settings::WeakSetting;
 use std::collections::{BTreeMap, BTreeSet};
@@ -268,11 +268,21 @@ impl Findings {
             let learners: BTreeSet<_> =
                 replicas.clone().filter(|it| it.1.is_on("asyncLearner")).map(|it| &it.0.address).collect();
             for it in set.not_in_sync_replicas.iter().filter(|it| !learners.contains(&it.broker_address)) {
-                let (problem, cure) = match it.alive {
-                    true => ("it is not in sync, so it cannot take over", "`mqadmin explain` says what it waits for"),
-                    false => ("it is down", "start it, or if it is gone for good run `mqadmin removeBroker`"),
+                let subject = &format!("{name} {}", it.broker_address);
+                let (problem, cure) = match (it.alive, it.spare) {
+                    // A replica in a far zone is a spare by design.
+                    (true, Some(Slowness::Distance { .. })) if it.zone.is_some() => continue,
+                    (true, Some(slowness)) => {
+                        let problem = format!("it is a spare, and cannot take over at once: {slowness}");
+                        self.add("slow-replica", subject, problem, "mend its host; it joins when it is fast again");
+                        continue;
+                    }
+                    (true, None) => {
+                        ("it is not in sync, so it cannot take over", "`mqadmin explain` says what it waits for")
+                    }
+                    (false, _) => ("it is down", "start it, or if it is gone for good run `mqadmin removeBroker`"),
                 };
-                self.add("out-of-sync", &format!("{name} {}", it.broker_address), problem, cure);
+                self.add("out-of-sync", subject, problem, cure);
             }
             let minimum = |it: &Values| it.number(MINIMUM_KEY).or(it.number("minInSyncReplicas"));
             let wanted = replicas.filter(|it| it.0.is_master).find_map(|it| minimum(it.1));

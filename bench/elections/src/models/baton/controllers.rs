@@ -75,6 +75,7 @@ impl Controllers {
                         at_ms: 0,
                     }),
                     false => RaftCommand::AlterSyncStateSet(AlterSyncStateSet {
+                        spare: None,
                         broker_set,
                         master: id,
                         master_epoch,

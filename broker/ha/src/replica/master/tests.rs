@@ -47,11 +47,15 @@ enum Step {
         set: Vec<BrokerId>,
         #[arg(key)]
         version: i32,
+        #[arg(key)]
+        spare: Option<BrokerId>,
     },
     Accepted {
         set: Vec<BrokerId>,
         #[arg(key)]
         version: i32,
+        #[arg(key)]
+        spare: Option<BrokerId>,
     },
     Refused,
     Unknown,
@@ -65,6 +69,27 @@ enum Step {
         behind: Option<u64>,
     },
     Packs(bool),
+    /// Slow slaves may become spares. The arguments are the slaves in other zones.
+    Neighbours {
+        #[arg(optional)]
+        in_other_zones: Vec<BrokerId>,
+        /// How long a copy usually takes.
+        #[arg(key, optional)]
+        copy_ms: Millis,
+    },
+    /// For this time the log grows. Each append is acknowledged on one connection at once, and on another `lag` later.
+    /// Prints no confirmations.
+    Traffic {
+        time: Millis,
+        #[arg(key)]
+        fast: u64,
+        #[arg(key)]
+        slow: u64,
+        #[arg(key)]
+        lag: Millis,
+    },
+    /// Whether a write may begin.
+    Admit,
     /// The slave keeps answers to consumers waiting.
     Stalled(BrokerId),
     /// The slave has not answered the call that began at this time.
@@ -79,7 +104,7 @@ enum Step {
 
 /// Steps the master, and checks that the version changes whenever the members do.
 fn step(master: &mut Master, now: Millis, input: Input) -> Vec<Output> {
-    let seen = |it: &Master| (it.others().collect::<Vec<_>>(), it.in_sync_count());
+    let seen = |it: &Master| (it.others().collect::<Vec<_>>(), it.size(), it.spares().clone());
     let (version, before) = (master.members_version(), seen(master));
     let mut out = Vec::new();
     master.step(now, input, &mut out);
@@ -100,6 +125,28 @@ impl Stage {
     fn input(&mut self, input: Input) -> Result<Vec<Output>, Box<dyn Error>> {
         Ok(step(self.master.as_mut().ok_or("nobody leads")?, self.now, input))
     }
+
+    /// Each connection acknowledges so many milliseconds after the one before it.
+    fn traffic(&mut self, time: Millis, links: [(LinkId, Millis); 2]) -> Result<String, Box<dyn Error>> {
+        let (until, mut text) = (self.now + time, String::new());
+        while self.now < until {
+            self.end += 10;
+            let mut out = self.input(Input::Appended(self.end))?;
+            for (link, later) in links {
+                self.now += later;
+                out.extend(self.input(Input::Ack { link, offset: self.end, max_offset: self.end })?);
+            }
+            out.extend(self.input(Input::Tick)?);
+            for output in out.iter().filter(|output| !matches!(output, Output::Confirm(_))) {
+                text += &format!("{} ms: {output:?}\n", self.now);
+            }
+        }
+        Ok(text)
+    }
+}
+
+fn committed(members: &[BrokerId], version: i32, spare: Option<BrokerId>) -> CommittedSet {
+    CommittedSet { spares: spare.into_iter().collect(), ..CommittedSet::new(members.iter().copied(), version) }
 }
 
 impl goldenscript::Runner for Stage {
@@ -139,11 +186,12 @@ impl goldenscript::Runner for Stage {
             Step::Ack { link, offset } => {
                 self.input(Input::Ack { link: *link, offset: *offset, max_offset: self.end })?
             }
-            Step::Committed { set, version } => {
-                self.input(Input::Committed(CommittedSet::new(set.iter().copied(), *version)))?
+            Step::Committed { set, version, spare } => {
+                self.input(Input::Committed(committed(set, *version, *spare)))?
             }
-            Step::Accepted { set, version } => self
-                .input(Input::Proposed(ProposalOutcome::Accepted(CommittedSet::new(set.iter().copied(), *version))))?,
+            Step::Accepted { set, version, spare } => {
+                self.input(Input::Proposed(ProposalOutcome::Accepted(committed(set, *version, *spare))))?
+            }
             Step::Refused => self.input(Input::Proposed(ProposalOutcome::Refused))?,
             Step::Unknown => self.input(Input::Proposed(ProposalOutcome::Unknown))?,
             Step::DistrustLease(until) => self.input(Input::SuspendLease { until: *until })?,
@@ -152,6 +200,12 @@ impl goldenscript::Runner for Stage {
                 let state = behind.map_or(MetadataState::Complete, MetadataState::Behind);
                 self.input(Input::Metadata { slave: *slave, state })?
             }
+            Step::Neighbours { in_other_zones, copy_ms } => {
+                let (in_other_zones, in_this_zone) = (2..4).map(BrokerId).partition(|id| in_other_zones.contains(id));
+                self.input(Input::Neighbourhood(Neighbourhood { copy_ms: *copy_ms, in_other_zones, in_this_zone }))?
+            }
+            Step::Traffic { time, fast, slow, lag } => return self.traffic(*time, [(*fast, 1), (*slow, *lag)]),
+            Step::Admit => return Ok(format!("{:?}\n", self.master.as_ref().ok_or("nobody leads")?.size().admit())),
             Step::Packs(has_packs) => self.input(Input::HasPacks(*has_packs))?,
             Step::Stalled(slave) => self.input(Input::Metadata { slave: *slave, state: MetadataState::Stalled })?,
             Step::Unanswered { slave, began } => {
