@@ -42,8 +42,9 @@ class Comparison:
         for case in self.due([case for case in in_turn if case not in of_jvms]):
             with self.started(case.setup) as system:
                 self.record(system, case, [])
-        for setup in dict.fromkeys(case.setup for case in of_jvms):
-            own = [case for case in of_jvms if case.setup == setup]
+        # A slow replica is slow from its start.
+        for setup, slow in dict.fromkeys((case.setup, case.scenario.slow_replica) for case in of_jvms):
+            own = [case for case in of_jvms if (case.setup, case.scenario.slow_replica) == (setup, slow)]
             if any(self.due(own)):
                 with self.started(setup) as system:
                     assert isinstance(system, Jvm)

@@ -10,7 +10,9 @@ LEGEND = """\
 Three replicas, and bodies of 1 KiB unless a row says otherwise. Baton has its default settings. 4x16 means four
 producers with 16 sends in flight each. A ratio is that of two medians, with the lowest and highest ratio of a round.
 With a consumer the figures are those of the receipts, and `-1000` means 1,000 sends a second. A slowed sync takes 2 ms
-more than the disk needs, and `slow-sync` is one such sync alone.
+more than the disk needs, and `slow-sync` is one such sync alone. In `slave-20ms` each sync of one slave takes 20 ms
+more, from 2 s before the run on, and in `master-20ms` of the master from 10 s before. In `stalls-1000` one sync of a
+slave takes 200 ms more every 1.5 s, from 10 s before.
 """
 FIGURES: dict[Figure, str] = {"rate": "a second", "mib_per_s": "MiB/s", "p50_ms": "p50, ms", "p99_ms": "p99, ms"}
 

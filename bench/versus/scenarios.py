@@ -23,6 +23,18 @@ class Setup:
 
 
 @dataclass(frozen=True)
+class SlowReplica:
+    """One replica whose syncs take longer."""
+
+    delay_ms: int
+    is_master: bool = False
+    # Only one sync in so many seconds takes longer.
+    every: float | None = None
+    # Seconds of load between the beginning of the delays and the run.
+    settling: float = 2
+
+
+@dataclass(frozen=True)
 class Scenario:
     name: str
     producers: int = 4
@@ -37,6 +49,7 @@ class Scenario:
     through_proxy: bool = False
     # What tests/preload adds to each sync.
     sync_delay_ms: int = 0
+    slow_replica: SlowReplica | None = None
 
 
 @dataclass(frozen=True)
@@ -113,4 +126,22 @@ def feature_rows() -> list[Row]:
     ]
 
 
-ROWS = shape_rows() + feature_rows()
+def slow_replica_rows() -> list[Row]:
+    healthy, rows = SHAPES[1], []
+    for delay_ms in [20, 200]:
+        slow = replace(healthy, name=f"slave-{delay_ms}ms", slow_replica=SlowReplica(delay_ms))
+        rows.append(Row("replica", "sends with a slow slave, to 8x1", slow, (Case(healthy),), 0.9))
+        for peer, target in [(NATS, 2), (KAFKA, None)]:
+            title = f"sends with a slow slave, to {peer} with one"
+            rows.append(Row("replica", title, slow, (Case(slow, Setup(peer, SYNC)),), target))
+    master = replace(healthy, name="master-20ms", slow_replica=SlowReplica(20, is_master=True, settling=10))
+    steady = replace(healthy, name="8x1-1000", rate=1000)
+    stalls = replace(steady, name="stalls-1000", slow_replica=SlowReplica(200, every=1.5, settling=10))
+    return [
+        *rows,
+        Row("replica", "sends with a slow master, to 8x1", master, (Case(healthy),), 0.8),
+        Row("replica", "p99 with a slave that stalls, to none", stalls, (Case(steady),), 3, "p99_ms"),
+    ]
+
+
+ROWS = shape_rows() + feature_rows() + slow_replica_rows()

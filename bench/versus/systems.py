@@ -5,15 +5,18 @@ import re
 import select
 import shutil
 import struct
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from subprocess import PIPE, Popen
+from threading import Event, Thread
 from typing import TypedDict, cast
 
 from processes import Failure, cpu_seconds, disk_use, listens, output, wait_until
 from programs import PRELOAD, installed
-from scenarios import BATON, DISK, KAFKA, LIMIT, NATS, ROCKETMQ, SYNC, Scenario
+from scenarios import BATON, DISK, KAFKA, LIMIT, NATS, ROCKETMQ, SYNC, Scenario, SlowReplica
 
 REPLICAS = range(3)
 MIB = 1 << 20
@@ -39,20 +42,58 @@ class SlowDisk:
     """Delays the syncs of the programs that begin with `prefix`. tests/preload/src/control.rs describes the page."""
 
     PAGE = struct.Struct("=qIIQ")
-    SLOW = 3
+    WORKS, SLOW = 0, 3
 
-    def __init__(self, folder: Path, delay_ms: int) -> None:
-        self.page = folder / "preload-control"
-        self.page.write_bytes(self.PAGE.pack(0, self.SLOW, delay_ms, 0))
+    def __init__(self, folder: Path, delay_ms: int, name: str = "all") -> None:
+        self.page = folder / f"preload-control-{name}"
+        self.page.write_bytes(bytes(self.PAGE.size))
+        self.delay(delay_ms)
         library = installed(PRELOAD) / "debug/libbaton_preload.so"
         variables = [f"LD_PRELOAD={library}", f"BATON_PRELOAD_CONTROL={self.page}", f"BATON_PRELOAD_FOLDER={folder}"]
         self.prefix = ["env", *variables]
 
+    def delay(self, delay_ms: int) -> None:
+        with open(self.page, "r+b") as page:
+            page.write(self.PAGE.pack(0, self.SLOW if delay_ms else self.WORKS, delay_ms, 0)[:-8])
+
+    def delayed_syncs(self) -> int:
+        return int(self.PAGE.unpack(self.page.read_bytes())[-1])
+
+    @contextmanager
+    def slowed(self, how: SlowReplica) -> Iterator[None]:
+        ended = Event()
+
+        def strike() -> None:
+            self.delay(0 if how.every else how.delay_ms)
+            while how.every and not ended.wait(how.every):
+                self.delay(how.delay_ms)
+                time.sleep(how.delay_ms / 2000)
+                self.delay(0)
+
+        striking = Thread(target=strike)
+        striking.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            striking.join()
+        if not self.delayed_syncs():
+            raise Failure("tests/preload has delayed no sync of the slow replica")
+
     def check(self, result: Result) -> Result:
         """A program that syncs without libc would escape the delay, and seem fast."""
-        if self.PAGE.unpack(self.page.read_bytes())[-1] < result["acked"]:
+        if self.delayed_syncs() < result["acked"]:
             raise Failure("tests/preload has delayed fewer syncs than there were messages")
         return result
+
+
+def traced(scenario: Scenario) -> list[str]:
+    """What makes a peer's server the slow replica. Go's programs sync without libc, so tests/preload cannot."""
+    if not scenario.slow_replica:
+        return []
+    syncs, delay_us = "fsync,fdatasync,msync", scenario.slow_replica.delay_ms * 1000
+    options = f"-DD -f --seccomp-bpf -qq -o /dev/null --signal=none --trace={syncs}"
+    return ["strace", *options.split(), f"--inject={syncs}:delay_enter={delay_us}"]
 
 
 class System(ABC):
@@ -126,11 +167,13 @@ class Baton(System):
     NAMESRV, CONTROLLER, PROXY = 10000, 10010, 10020
     BROKERS = (10100, 10200, 10300)
     slow_disk: SlowDisk | None = None
+    # With a slow replica, by the brokers' names.
+    replica_disks: Mapping[str, SlowDisk] = {}
     sync_state_set = ""
 
     def server(self, kind: str, name: str) -> list[object]:
-        prefix = self.slow_disk.prefix if self.slow_disk and kind == "broker" else []
-        return [*prefix, self.root / f"mq{kind}"]
+        disk = self.replica_disks.get(name, self.slow_disk) if kind == "broker" else None
+        return [*(disk.prefix if disk else []), self.root / f"mq{kind}"]
 
     def own_settings(self) -> Mapping[str, object]:
         return {}
@@ -143,6 +186,8 @@ class Baton(System):
     def start(self, scenario: Scenario) -> None:
         if scenario.sync_delay_ms:
             self.slow_disk = SlowDisk(self.folder, scenario.sync_delay_ms)
+        if scenario.slow_replica:
+            self.replica_disks = {f"broker-{port}": SlowDisk(self.folder, 0, str(port)) for port in self.BROKERS}
         namesrv, controller = f"127.0.0.1:{self.NAMESRV}", f"127.0.0.1:{self.CONTROLLER}"
         settings: dict[str, object] = {
             "bindAddress": "127.0.0.1",
@@ -191,9 +236,21 @@ class Baton(System):
         return " ".join(re.findall(r"Epoch\s+\d+", text)) if text.count("\nInSyncReplica") == len(REPLICAS) else ""
 
     def flaws(self) -> list[str]:
-        return [] if self.whole_set() == self.sync_state_set else ["the SyncStateSet has changed"]
+        return [] if self.replica_disks or self.whole_set() == self.sync_state_set else ["the SyncStateSet has changed"]
 
     def run(self, scenario: Scenario, seconds: float) -> Result:
+        if not (slow := scenario.slow_replica):
+            return self.load(scenario, seconds)
+        text = self.mqadmin(f"getSyncStateSet -a 127.0.0.1:{self.CONTROLLER} -b versus")
+        master = int(re.findall(r"MasterAddr\s+\S+:(\d+)", text)[0])
+        port = next(port for port in self.BROKERS if (port == master) == slow.is_master)
+        with self.replica_disks[f"broker-{port}"].slowed(slow):
+            settling = self.load(scenario, slow.settling)
+            result = self.load(scenario, seconds)
+        result["errors"] += settling["errors"]
+        return result
+
+    def load(self, scenario: Scenario, seconds: float) -> Result:
         line = f"--producers {scenario.producers} --size {scenario.size} --duration {seconds} --send-timeout 20"
         line += f" --rate {scenario.rate}" if scenario.rate else f" --inflight {scenario.inflight}"
         port = self.PROXY if scenario.through_proxy else self.NAMESRV
@@ -258,7 +315,7 @@ class RocketMq(Baton, Jvm):
 
 
 class Kafka(Jvm):
-    """Three brokers, of which the last is also the controller."""
+    """Three brokers, of which the last is also the controller. Each leads some partitions, also a slow one."""
 
     name = KAFKA
     programs = (KAFKA,)
@@ -284,7 +341,7 @@ class Kafka(Jvm):
             }
             file = self.configure(name, settings)
             output(*self.java(), "kafka.tools.StorageTool", "format", "-t", "versusversusversusverA", "-c", file)
-            self.spawn(name, *self.java(), "kafka.Kafka", file)
+            self.spawn(name, *(traced(scenario) if node == 1 else []), *self.java(), "kafka.Kafka", file)
         self.spawn("load", *self.java(), "Load", "127.0.0.1:12000", piped=True)
 
     def ask(self, line: str, seconds: float = 0) -> str:
@@ -311,6 +368,8 @@ class Nats(System):
 
     name = NATS
     programs = (NATS,)
+    # The server that may be slow. It does not lead the stream.
+    SLOW = 13002
 
     def prepare(self, scenario: Scenario) -> None:
         file = self.configure("server", {"jetstream": "{sync_interval: always}" if self.variant == SYNC else "{}"})
@@ -318,8 +377,9 @@ class Nats(System):
         for port, route in enumerate(routes, 13000):
             own = f"-c {file.name} -a 127.0.0.1 -p {port} -n {port} -js -sd {port}"
             cluster = f"--cluster_name versus --cluster {route} --routes {','.join(routes)}"
-            self.spawn(f"server-{port}", installed(NATS) / "nats-server", *own.split(), *cluster.split(), port=port)
-        wait_until("NATS has a stream", lambda: self.load("create") == "")
+            program = [*(traced(scenario) if port == self.SLOW else []), installed(NATS) / "nats-server"]
+            self.spawn(f"server-{port}", *program, *own.split(), *cluster.split(), port=port)
+        wait_until("NATS has a stream", lambda: self.load("create", self.SLOW) == "")
 
     def load(self, *arguments: object) -> str:
         return output(installed(NATS) / "load", "127.0.0.1:13000", *arguments)

@@ -1,4 +1,4 @@
-// Load for NATS JetStream: `load URL create` or `load URL PRODUCERS INFLIGHT SECONDS RATE WARM_UP`.
+// Load for NATS JetStream: `load URL create FOLLOWER` or `load URL PRODUCERS INFLIGHT SECONDS RATE WARM_UP`.
 // A rate of 0 is none. With a warm-up there is a consumer, and the figures are those of its receipts.
 package main
 
@@ -47,7 +47,11 @@ func connect(url string) jetstream.JetStream {
 func main() {
 	js, ctx := connect(os.Args[1]), context.Background()
 	if os.Args[2] == "create" {
-		must(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: 3, Storage: jetstream.FileStorage}))
+		config := jetstream.StreamConfig{Name: name, Replicas: 3, Storage: jetstream.FileStorage}
+		// The stream's leader is drawn at random.
+		for must(js.CreateStream(ctx, config)).CachedInfo().Cluster.Leader == os.Args[3] {
+			must(0, js.DeleteStream(ctx, name))
+		}
 		return
 	}
 	stream := must(js.Stream(ctx, name))
