@@ -4,6 +4,7 @@
 use crate::{LogOffset, Queue, Queues};
 use proto::Offset;
 use proto::queue_entry::QueueEntry;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use store::{FoundByKey, GetResult, LogSlice, Store, StoreError};
@@ -17,6 +18,11 @@ const SAMPLE_ENTRIES: i64 = 32;
 impl Queues {
     pub fn local_ids(&self, topic: &str) -> Vec<i32> {
         self.store.queues_with_messages(topic)
+    }
+
+    /// Where a topic's queues end once they have all that is appended. A new master may have yet to confirm that.
+    pub fn local_appended_ends(&self, topic: &str) -> BTreeMap<i32, i64> {
+        self.store.queue_ends_of(topic)
     }
 
     /// The topics with messages whose names begin with `prefix`.

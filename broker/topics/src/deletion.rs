@@ -11,6 +11,7 @@ use proto::pop::{RetryVersion, retry_topic};
 use proto::release::LOWEST_VERSION;
 use proto::topic::RETRY_PREFIX;
 use queues::{LogOffset, Replica};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The changes that begin the deletion of a topic.
@@ -88,16 +89,18 @@ fn snapshot(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
     lower(&mut kept, &unread.iter().map(|queue| (queue.queue_id, queue.offsets.start)).collect());
     lower(&mut kept, &settings.topics.holds().of(topic, wall_ms()));
     let owed = groups::owed(&topics.groups, &settings);
-    let owed = owed.iter().filter(|((of, _), _)| of == topic);
-    owed.clone().for_each(|(_, offsets)| lower(&mut kept, offsets));
-    // The topic's first message may be on its way to a queue that does not exist yet.
-    let is_owed = owed.count() > 0;
+    owed.iter().filter(|((of, _), _)| of == topic).for_each(|(_, offsets)| lower(&mut kept, offsets));
     if queues.has_packs(topic) {
         // The packs come back, and must have no hole behind them.
         kept.extend(queues.ids(topic).into_iter().map(|id| (id, 0)));
     }
     let positions = kept.iter().filter_map(|(id, offset)| queues.get(topic, *id).local_position_from(*offset));
     let end = |queue_id| Some((queue_id, queues.get(topic, queue_id).bounds()?.1));
+    let mut ends: BTreeMap<i32, i64> = queues.ids(topic).into_iter().filter_map(end).collect();
+    // A set that follows the deletion as it starts has acknowledged messages that are in no queue yet.
+    let mut undispatched = queues.local_appended_ends(topic);
+    undispatched.retain(|queue_id, end| ends.get(queue_id) < Some(end));
+    ends.extend(&undispatched);
     // This replica may have yet to undo the last deletion. The next undeletion has to undo both then.
     let undeletion = settings.topics.deleted().undeleted.get(topic);
     let lacking_from = if queues.lacks_undeleted(&settings, topic) { undeletion.map(|mark| mark.from) } else { None };
@@ -111,12 +114,12 @@ fn snapshot(topics: &Topics, topic: &str, kept_until: i64) -> Option<(DeletedTop
             .into_iter()
             .map(|group| (group.clone(), catalog.offsets_of(&group, topic)))
             .collect(),
-        ends: queues.ids(topic).into_iter().filter_map(end).collect(),
+        ends,
         retry_topics: Vec::new(),
         from: lacking_from.unwrap_or(log.deleted_below(topic).get()),
         first_unread: lacking_from.unwrap_or(positions.fold(log.dispatched_to(), LogOffset::min).get()),
         kept_until,
-        keeps_messages: !kept.is_empty() || is_owed || has_timers || lacking_from.is_some(),
+        keeps_messages: !kept.is_empty() || !undispatched.is_empty() || has_timers || lacking_from.is_some(),
         declared: None,
     };
     Some((deleted, unread.iter().map(|queue| queue.offsets.end - queue.offsets.start).sum()))

@@ -235,6 +235,13 @@ fn a_group_whose_first_pop_has_found_nothing_is_owed_messages_under_the_next_mas
 }
 
 #[test]
+fn a_set_that_follows_a_deletion_as_it_starts_keeps_what_its_queues_still_lack() {
+    let deleted = "AddSet; Expire; Send Payments Plain B; StopSet; Delete Payments; StartSet";
+    operations::play::<Simulated>(&format!("{deleted}; Expire"));
+    operations::play::<Simulated>(&format!("{deleted}; Declare Payments Default"));
+}
+
+#[test]
 fn a_command_holds_a_message_that_was_acknowledged_a_moment_ago() {
     operations::play::<Simulated>(
         "Archive; Expire; Rewind Billing Payments; PruneGroup Shipping; Send Orders Plain A; DeleteGroup Billing; \

@@ -191,7 +191,12 @@ impl<S: Site> Run<S> {
     }
 
     fn command(&mut self, command: Command<'_>) -> Checked {
-        self.site.command(command, &self.model.sets()).map_err(refused)
+        let ended =
+            self.eventually(Rule::Refusal, |run| match run.site.command(command.clone(), &run.model.sets()) {
+                Err(why) if why.contains("is being undeleted; ask again") => Err(why),
+                ended => Ok(ended),
+            })?;
+        ended.map_err(refused)
     }
 
     fn move_groups(&mut self, command: Command<'_>) -> Checked {

@@ -12,6 +12,7 @@ pub const LOG_FILE_BYTES: usize = 64 << 10;
 pub type Answered<T> = Result<T, String>;
 
 /// What `baton apply` gets.
+#[derive(Clone)]
 pub struct ClusterFile {
     /// Each with its attributes.
     pub topics: BTreeMap<&'static str, BTreeMap<String, String>>,
@@ -19,6 +20,7 @@ pub struct ClusterFile {
 }
 
 /// A command of the manual, for the whole cluster.
+#[derive(Clone)]
 pub enum Command<'a> {
     Apply {
         file: ClusterFile,

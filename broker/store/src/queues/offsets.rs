@@ -3,6 +3,7 @@
 use crate::queues::consume_queue::MOST_ENTRIES;
 use crate::queues::topic_limits::TopicLimits;
 use proto::message::{Record, sys_flag};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[expect(clippy::disallowed_types, reason = "`all` sorts")]
@@ -60,6 +61,10 @@ impl QueueOffsets {
 
     pub fn forget(&mut self, topic: &str) {
         self.0.remove(topic);
+    }
+
+    pub fn of(&self, topic: &str) -> BTreeMap<i32, i64> {
+        self.0.get(topic).into_iter().flatten().map(|(id, next)| (*id, *next)).collect()
     }
 
     pub fn all(&self) -> impl Iterator<Item = (&str, i32, i64)> {

@@ -8,6 +8,7 @@ use crate::recovery::checkpoint::Verified;
 use crate::{QueueEnd, Store, StoreError};
 use proto::message::Record;
 use proto::{Epoch, Offset, light_queue};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use tracing::warn;
 
@@ -228,17 +229,21 @@ impl Store {
 
     /// The queue offset that each queue's next message would get on this replica.
     pub fn queue_ends(&self) -> Vec<QueueEnd> {
-        let d = self.dispatch.lock();
-        let writer = self.writer.lock();
-        let counted;
-        let next = if writer.stale {
-            counted = self.count_tail(&d).next;
-            &counted
-        } else {
-            &writer.next
-        };
         let to_end = |(topic, queue_id, end): (&str, i32, i64)| QueueEnd { topic: topic.to_owned(), queue_id, end };
-        next.all().filter(|it| it.2 > 0).map(to_end).collect()
+        self.with_next_offsets(|next| next.all().filter(|it| it.2 > 0).map(to_end).collect())
+    }
+
+    /// [`Store::queue_ends`] of the queues of one topic that have had messages since its last deletion.
+    pub fn queue_ends_of(&self, topic: &str) -> BTreeMap<i32, i64> {
+        let mut ends = self.with_next_offsets(|next| next.of(topic));
+        ends.retain(|queue_id, end| *end > self.queue_begin(topic, *queue_id));
+        ends
+    }
+
+    fn with_next_offsets<T>(&self, read: impl FnOnce(&QueueOffsets) -> T) -> T {
+        let dispatch = self.dispatch.lock();
+        let writer = self.writer.lock();
+        if writer.stale { read(&self.count_tail(&dispatch).next) } else { read(&writer.next) }
     }
 
     /// Sets the lowest queue offsets that this replica gives to new messages when it is master. Consumers have read up
