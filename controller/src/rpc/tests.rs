@@ -178,7 +178,7 @@ async fn empty_controllers_choose_the_newest_version_that_the_replicas_know_unle
     };
     // Each replica has its newest format, and the version that it remembers.
     for (heard, founder, version) in
-        [((5, 0), (5, 0), 5), ((5, 0), (5, 4), 4), ((5, 4), (5, 0), 4), ((4, 0), (5, 0), 4), ((5, 2), (5, 2), 4)]
+        [((6, 0), (6, 0), 6), ((6, 0), (6, 5), 5), ((6, 5), (6, 0), 5), ((5, 0), (6, 0), 5), ((6, 2), (6, 2), 5)]
     {
         let rig = Rig::start().await;
         for request in [request(904, heard), request(1013, founder)] {
