@@ -3,7 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::interposed::Disk;
 use baton_tests::queries::Replicas;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_for, wait_until};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -50,11 +50,14 @@ fn check_that_no_send_has_failed(cluster: &Cluster, load: Load) {
 #[test]
 fn a_slow_slave_is_a_spare_and_joins_when_another_replica_dies() {
     let (mut cluster, load, before) = loaded(&ClusterSpec::one_controller(), &[]);
-    cluster.brokers[2].interposed().set_disk(SLOW);
+    // Under a new master it writes all its tables before it joins, which has to fit into the time of a send.
+    cluster.brokers[2].interposed().set_disk(Disk::Slow(Duration::from_millis(30)));
     wait_members(&cluster, &[0, 1]);
     wait_told(&cluster, "history", "goes on copying as a spare");
     let blames_disk = |said: String| said.contains("it is a spare") && said.contains("ms for its disk");
     wait_until("the doctor blames its disk", TIMEOUT, || cluster.mqadmin_line("doctor").is_err_and(blames_disk));
+    let page = http::get(&cluster.controllers[0].address, "/metrics").expect("a page").1;
+    assert!(page.lines().any(|line| line.starts_with("baton_replica_spare{") && line.contains(r#"cause="disk""#)));
 
     cluster.brokers[1].kill();
     wait_members(&cluster, &[0, 2]);

@@ -108,8 +108,9 @@ fn what_is_printed_is_documented_and_what_is_documented_is_printed() {
     let proxy = Mqproxy::start(&cluster, &[]);
     let all = [leader.as_str(), new_master, cluster.nameserver(), &proxy.remoting];
     let without = |it: &String| !all.iter().any(|at| http::metric(at, it).is_some());
-    // These gauges need a group or a certificate, and their alerts take no increase.
-    let is_needed = |it: &String| it != "baton_unread_kept_bytes" && it != "baton_certificate_expiry_timestamp_seconds";
+    // These gauges need a group, a certificate or a slow replica, and their alerts take no increase.
+    let gauges = ["baton_unread_kept_bytes", "baton_certificate_expiry_timestamp_seconds", "baton_replica_spare"];
+    let is_needed = |it: &String| !gauges.contains(&it.as_str());
     let missing: Vec<_> = alerted_on().into_iter().filter(is_needed).filter(without).collect();
     assert!(alerted_on().len() > 12 && missing.is_empty(), "no sample of {missing:?}");
 

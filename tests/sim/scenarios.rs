@@ -104,7 +104,7 @@ fn no_timeout_delays_the_successor_of_a_dead_host_or_a_killed_leader() {
 
 /// The events of a run in which this replica is 30 ms away from all others for 14 s.
 fn with_far(replica: &str, more: &str) -> Vec<String> {
-    let schedule = format!("busy; calm at 18000 ms; 4000 ms: delay {replica} by 15 ms for 14000 ms; {more}");
+    let schedule = format!("durable; calm at 18000 ms; 4000 ms: delay {replica} by 15 ms for 14000 ms; {more}");
     let Report { violation, trace, .. } = play(&schedule.parse().expect("a schedule"), None, TraceMode::Full);
     assert!(violation.is_none(), "{violation:?}");
     trace
@@ -113,9 +113,9 @@ fn with_far(replica: &str, more: &str) -> Vec<String> {
 #[test]
 fn a_far_slave_becomes_a_spare_and_joins_when_the_master_dies() {
     let trace = with_far("a.slave", "9000 ms: kill a.master for 4000 ms");
-    let mut proposals = trace.iter().filter(|it| it.contains("proposal: Accepted"));
-    assert!(proposals.any(|it| it.contains("spares: {3}")), "no spare");
-    assert!(proposals.any(|it| it.contains("members: {2, 3}")), "the spare has not joined");
+    let accepted: Vec<_> = trace.iter().filter(|it| it.contains("proposal: Accepted")).collect();
+    let mut since_spare = accepted.iter().skip_while(|it| !it.contains("spares: {3}"));
+    assert!(since_spare.nth(1).is_some_and(|it| it.contains("members: {2, 3}")), "{accepted:#?}");
 }
 
 #[test]

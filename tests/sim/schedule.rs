@@ -217,6 +217,8 @@ pub enum Setting {
     Busy,
     /// Two brokers that acknowledge only together. Many messages go to the topic that is deleted.
     Pair,
+    /// As `Busy`, with a broker's default settings: each message is on two disks.
+    Durable,
     /// As quiet, but the master acknowledges alone while it has a lease.
     Relaxed,
     /// As quiet, and a master that nobody hears is replaced before its timeout. Repeated sends are stored once.
@@ -259,6 +261,9 @@ impl Schedule {
             Setting::Fifo => Profile::quiet_with_sdks(),
             Setting::Ledger => Profile::quiet_with_ledger(),
             Setting::Packs => Profile { has_archive: true, ..Profile::quiet_with_ledger() },
+            Setting::Durable => {
+                Profile { sync_flush: true, fsync_us: 500, fixed_times: false, ..Profile::quiet_and_busy() }
+            }
             Setting::Pair => Profile::quiet_pair(),
         };
         it.faults_until = self.calm_at.unwrap_or(it.faults_until);

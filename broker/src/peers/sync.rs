@@ -287,9 +287,10 @@ impl<'a> Session<'a> {
                 in_store(store, |store| store.keep_queue_begins(from_table(begins))).await
             }
             Output::SaveProgress => {
-                // All consumers wait for a member, whose files have the set's earlier progress.
-                let is_member = broker.role.borrow().sync_state_set.contains(&following.own);
-                if is_member && broker.catalog.save_journal(background::flushed(store)).await {
+                // All consumers wait for a member, whose files have the set's earlier progress. So have those of a spare,
+                // which would never be as fast as the members if it wrote more.
+                let has_files = broker.role.borrow().is_member_or_spare();
+                if has_files && broker.catalog.save_journal(background::flushed(store)).await {
                     return Ok(());
                 }
                 background::save_offsets_now(broker).await.then_some(()).ok_or(SyncError::OffsetsNotWritten)?;

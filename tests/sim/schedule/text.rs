@@ -328,7 +328,8 @@ impl FromStr for Timed {
         let Some((at, act)) = text.split_once(':') else {
             return bad(
                 text,
-                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `relaxed`, `adaptive`, `fifo`, `ledger`, `packs`, \
+                "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `durable`, `relaxed`, `adaptive`, `fifo`, `ledger`, \
+                 `packs`, \
                  `network 3`, `calm at 9000 ms`, `without loss`, or `3000 ms: …`",
             );
         };
@@ -347,6 +348,7 @@ impl Schedule {
             Setting::Mixed => "mixed".to_owned(),
             Setting::Busy => "busy".to_owned(),
             Setting::Pair => "pair".to_owned(),
+            Setting::Durable => "durable".to_owned(),
             Setting::Adaptive => "adaptive".to_owned(),
             Setting::Fifo => "fifo".to_owned(),
             Setting::Ledger => "ledger".to_owned(),
@@ -388,6 +390,7 @@ impl FromStr for Schedule {
                 None if part == "quiet" => setting = Setting::Quiet,
                 None if part == "mixed" => setting = Setting::Mixed,
                 None if part == "busy" => setting = Setting::Busy,
+                None if part == "durable" => setting = Setting::Durable,
                 None if part == "pair" => setting = Setting::Pair,
                 None if part == "adaptive" => setting = Setting::Adaptive,
                 None if part == "fifo" => setting = Setting::Fifo,

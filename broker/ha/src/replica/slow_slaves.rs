@@ -13,16 +13,16 @@ const MAX_COUNTED_LAG_MS: Millis = 200;
 struct Threshold {
     /// It has kept responses waiting for so long.
     waited_ms: Millis,
-    /// Or, where sends are rare, so many of its acknowledgements were late, and this share of all.
-    late: u64,
+    /// Or, where sends are rare, acknowledgements of so many seconds were late, and this share of all.
+    late_seconds: u64,
     late_percent: u64,
     /// And it has kept them waiting so many times as long as the best other slave.
     factor: u64,
 }
 
-const BECOMES_SLOW: Threshold = Threshold { waited_ms: 600, late: 8, late_percent: 90, factor: 4 };
+const BECOMES_SLOW: Threshold = Threshold { waited_ms: 600, late_seconds: 5, late_percent: 90, factor: 4 };
 /// Lower, so that a slave which stalls again and again stays slow between its stalls.
-const STAYS_SLOW: Threshold = Threshold { waited_ms: 200, late: 4, late_percent: 50, factor: 2 };
+const STAYS_SLOW: Threshold = Threshold { waited_ms: 200, late_seconds: 3, late_percent: 50, factor: 2 };
 
 #[derive(Debug, Default)]
 pub(super) struct SlowSlaves(BTreeMap<BrokerId, Record>);
@@ -38,6 +38,7 @@ struct Record {
 struct Tally {
     acks: u64,
     late: u64,
+    late_seconds: u64,
     waited_ms: Millis,
 }
 
@@ -57,6 +58,7 @@ impl SlowSlaves {
         let mut tally = seconds.pop_back_if(|last| last.0 == second).map(|last| last.1).unwrap_or_default();
         tally.acks += 1;
         tally.late += u64::from(late_by.is_some());
+        tally.late_seconds = tally.late.min(1);
         tally.waited_ms += late_by.unwrap_or(0).min(MAX_COUNTED_LAG_MS);
         seconds.push_back((second, tally));
     }
@@ -86,6 +88,7 @@ impl Record {
         self.seconds.iter().fold(Tally::default(), |sum, (_, more)| Tally {
             acks: sum.acks + more.acks,
             late: sum.late + more.late,
+            late_seconds: sum.late_seconds + more.late_seconds,
             waited_ms: sum.waited_ms + more.waited_ms,
         })
     }
@@ -93,7 +96,7 @@ impl Record {
 
 impl Threshold {
     fn is_reached(&self, own: &Tally, best_other_ms: Millis) -> bool {
-        let is_mostly_late = own.late >= self.late && 100 * own.late >= self.late_percent * own.acks;
+        let is_mostly_late = own.late_seconds >= self.late_seconds && 100 * own.late >= self.late_percent * own.acks;
         (own.waited_ms >= self.waited_ms || is_mostly_late) && own.waited_ms >= self.factor * best_other_ms
     }
 }
@@ -144,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_far_slave_is_slow_also_with_one_send_a_second() {
-        assert_eq!(changes(1_000, |_| [0, 28]), [(8_000, [false, true])]);
+        assert_eq!(changes(1_000, |_| [0, 28]), [(5_000, [false, true])]);
     }
 
     #[test]
