@@ -467,6 +467,7 @@ impl Broker {
         if ctx.profile.sync_flush && !it.flushing && self.disk.flushed < end {
             it.flushing = true;
             let took = ctx.rng.between(200, ctx.profile.fsync_us);
+            self.disk.store().count_sync(took / 1_000);
             ctx.timer(self.node, took, Timer::Flushed);
         }
     }

@@ -34,14 +34,15 @@ impl LatencyWindow {
     }
 }
 
-pub(crate) fn mean(syncs: SyncTimes) -> Millis {
-    syncs.total_ms / syncs.count
+/// How long the sync takes that is under way at a random moment. A slave may have to wait for one such before its own.
+pub(crate) fn under_way(syncs: SyncTimes) -> Millis {
+    syncs.squares.checked_div(syncs.total_ms).unwrap_or(0)
 }
 
 /// How long a send has waited for these syncs of one period. One stall hardly changes their mean, but it delays all
 /// sends that arrive meanwhile.
 pub(crate) fn wait_for(syncs: SyncTimes, period: Millis) -> Millis {
-    mean(syncs).max(syncs.squares / period.max(syncs.total_ms).max(1))
+    (syncs.total_ms / syncs.count).max(syncs.squares / period.max(syncs.total_ms).max(1))
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ pub(crate) async fn measure(shared: Arc<Shared>, controllers: Arc<Controllers>) 
         if let Some(times) = shared.store.take_sync_times(MIN_SYNCS) {
             let began = std::mem::replace(&mut syncs_since, monotonic_ms());
             syncs.push(latency::wait_for(times, syncs_since - began));
-            sync_ms = latency::mean(times);
+            sync_ms = latency::under_way(times);
         }
         let role = shared.published.role().clone();
         let version = Some((role.master_epoch, role.sync_state_set_epoch));
