@@ -88,7 +88,7 @@ impl Site for Processes {
             DeleteOffsets { group, topic } => format!("deleteConsumerOffset -g {group} -t {topic}"),
             RestoreTopic { topic, to } => format!("restoreTopic -b {} -t {topic} --to {to}", self.wait_archived()?),
             RetireSet => {
-                self.mqadmin(&format!("retireSet -b {} -r 1s -w 30s -u -e", Set::B.name()))?;
+                self.mqadmin(&format!("retireSet -b {} -r 1s -w 10s -u -e", Set::B.name()))?;
                 self.strike(Step::StopSet);
                 return Ok(());
             }

@@ -134,6 +134,11 @@ impl<S: Site> Run<S> {
         if step == Step::RetireSet {
             self.end_open_transactions()?;
             self.consume()?;
+            // Groups go on reading meanwhile, because the set may have kept more for them than it had to.
+            self.eventually(Rule::Refusal, |run| {
+                run.consume().map_err(|(_, why)| why)?;
+                run.site.command(Command::RetireSet, &run.model.sets())
+            })?;
         }
         if matches!(step, Step::Expire | Step::DeleteGroup(_) | Step::PruneGroup(_)) {
             self.until_sets_know_readers();
@@ -163,10 +168,7 @@ impl<S: Site> Run<S> {
                 self.move_groups(Command::Rewind { group: group.name(), topic: topic.name() })
             }
             Step::RestoreTopic(topic) => self.restore(topic),
-            Step::RetireSet => {
-                self.command(Command::RetireSet)?;
-                self.check_holds(DEAD_LETTERS, self.model.dead_letters.clone())
-            }
+            Step::RetireSet => self.check_holds(DEAD_LETTERS, self.model.dead_letters.clone()),
             Step::Expire => self.expire(),
             Step::AddSet | Step::StartSet | Step::StopSet | Step::KillMaster | Step::Damage(_) => {
                 self.site.strike(step);
