@@ -366,6 +366,7 @@ impl GroundTruth {
                 self.fail("S3", why);
             }
         }
+        self.readers.may_repeat |= it.in_sync_unknown;
         if self.newest.as_ref().is_none_or(|newest| newest.revision < it.revision) {
             self.newest = Some(it.clone());
         }

@@ -29,7 +29,8 @@ impl GroundTruth {
     pub fn answers_commit(&mut self, master: Answerer, commit: Commit) {
         // A process that resumes takes several requests in one moment, in an order that their times do not tell.
         let last = &mut self.commits.answered[commit.queue];
-        if master.binds_successors && last.is_none_or(|(_, last)| last.asked_at != commit.asked_at) {
+        let binds = master.binds_successors && !self.readers.may_repeat;
+        if binds && last.is_none_or(|(_, last)| last.asked_at != commit.asked_at) {
             self.uses.offsets += 1;
             self.commits.open.remove(&commit);
             *last = Some((master.epoch, commit)).max(*last);

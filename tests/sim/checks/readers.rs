@@ -30,7 +30,8 @@ pub struct Readers {
     queues: [ReadQueue; QUEUES],
     /// Topics whose creation was acknowledged, with the first epoch in which it was.
     topics: BTreeMap<u32, Epoch>,
-    /// Controllers without their state cannot tell that an election has lost nothing, so consumers may be moved back.
+    /// Controllers that have to compare logs cannot tell that their election loses nothing. So consumers may be moved
+    /// back, and a commit has no effect until its group has pulled.
     pub(super) may_repeat: bool,
 }
 

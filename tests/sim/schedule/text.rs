@@ -329,8 +329,7 @@ impl FromStr for Timed {
             return bad(
                 text,
                 "`seed 17`, `quiet`, `mixed`, `pair`, `busy`, `durable`, `relaxed`, `adaptive`, `fifo`, `ledger`, \
-                 `packs`, \
-                 `network 3`, `calm at 9000 ms`, `without loss`, or `3000 ms: …`",
+                 `packs`, `network 3`, `calm at 9000 ms`, `without loss`, or `3000 ms: …`",
             );
         };
         Ok(Timed { at: time(at)?, act: act.parse()? })
