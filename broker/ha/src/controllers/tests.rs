@@ -1,4 +1,4 @@
-//! What a replica makes of requests that get no usable answer.
+//! What a replica makes of its controllers' answers, and of requests that get none.
 
 use super::*;
 
