@@ -275,6 +275,9 @@ fn a_further_set_joins_with_one_command_and_has_the_applied_topics() {
     first.until("baton apply -f cluster.yaml || true", |said| said.contains("matches the file"));
 
     let token = join.split(' ').nth(2).expect("a token");
-    further.types(&format!("baton join {token} --set broker-b --host {} --dir node\n{run}", network.ip("b")));
+    let host = network.ip("b");
+    further.types(&format!("baton join {token} --set broker-b --host {host} --zone west --dir node\n{run}"));
     further.until("mqadmin sendMessage -t orders -b broker-b -i 0 -p first", |said| said.contains("SEND_OK"));
+    let zone = further.types(&format!("mqadmin getBrokerConfig -b {host}:10911 | grep brokerZone"));
+    assert!(zone.contains("west"), "{zone}");
 }
