@@ -46,7 +46,8 @@ fn java_requests_are_answered_through_a_slave_after_a_planned_change() {
     let before = ask(&mut application, 20);
     let next = (cluster.wait_master() + 1) % cluster.brokers.len();
     cluster.switch_to(next);
-    assert_eq!(ask(&mut application, 40), before + 20, "each request is answered at once");
+    let after = ask(&mut application, 40);
+    assert_eq!(after, before + 20, "each request is answered at once: {}", application.output());
 }
 
 #[test]

@@ -15,11 +15,15 @@ use proto::code::{request, response};
 use proto::header::{PushReplyMessageRequest, SendMessageRequest, SendMessageResponse};
 use proto::remoting::Frame;
 use proto::{properties, topic};
+use queues::Mastership;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a requester may take to confirm a reply. A replier waits as long by default.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// Slaves and proxies have connected to a new master by then. A reply may reach it earlier, and waits for them.
+const SETTLING_MS: i64 = 1_000;
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// Marks a reply that another set could not deliver.
 const PASSED_ON: &str = "batonPassedOn";
 
@@ -28,7 +32,7 @@ pub(super) fn reply(server: &Arc<Server>, connection: &Arc<Connection>, command:
     let (queue_id, push) = push.map_err(|refused| with_send_fields(&server.broker, refused))?;
     let (server, connection) = (server.clone(), connection.clone());
     later(async move {
-        let (broker, pushed) = (&server.broker, push_to_requester(&server, push).await);
+        let (broker, pushed) = (&server.broker, push_when_connected(&server, push).await);
         if pushed.is_err()
             && !command.ext.contains_key(PASSED_ON)
             && let Some(answer) = ask_other_sets(&server, &command).await
@@ -115,6 +119,16 @@ fn requester(push: &Frame) -> Result<String, String> {
     let header: PushReplyMessageRequest = push.header().map_err(|error| error.to_string())?;
     let id = header.properties.as_deref().and_then(|it| properties::get(it, properties::REPLY_TO_CLIENT));
     id.map(str::to_owned).ok_or_else(|| format!("reply message properties[{}] is null", properties::REPLY_TO_CLIENT))
+}
+
+async fn push_when_connected(server: &Server, push: Frame) -> Result<(), String> {
+    let is_new = |it: Arc<Mastership>| (0..SETTLING_MS).contains(&(wall_ms() - it.began_ms));
+    loop {
+        match push_to_requester(server, push.clone()).await {
+            Err(_) if server.broker.replica.mastership().is_some_and(is_new) => tokio::time::sleep(RETRY_PAUSE).await,
+            pushed => return pushed,
+        }
+    }
 }
 
 async fn push_to_requester(server: &Server, push: Frame) -> Result<(), String> {
