@@ -6,7 +6,8 @@ use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_until};
 use std::collections::BTreeSet;
 
 /// Metrics that appear only after an event that does not happen in this test.
-const RARE: [&str; 17] = [
+const RARE: [&str; 18] = [
+    "baton_replica_spare",
     "baton_topic_bytes",
     "baton_topic_kept_for_group",
     "baton_topic_reserve_seconds",

@@ -287,8 +287,8 @@ impl<'a> Session<'a> {
                 in_store(store, |store| store.keep_queue_begins(from_table(begins))).await
             }
             Output::SaveProgress => {
-                // All consumers wait for a member, whose files have the set's earlier progress. So have those of a spare,
-                // which would never be as fast as the members if it wrote more.
+                // All consumers wait for a member, whose files have the set's earlier progress. So have those of a
+                // spare, which would never be as fast as the members if it wrote more.
                 let has_files = broker.role.borrow().is_member_or_spare();
                 if has_files && broker.catalog.save_journal(background::flushed(store)).await {
                     return Ok(());
