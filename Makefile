@@ -47,7 +47,7 @@ build bench packed-program: BUILT := release
 
 .PHONY: bench chaos fuzz failover grpc-cost model help build programs test interop-long lint demo up down sim mutants tools
 .PHONY: fast-try regressions on-linux lint-tools advisories check upgrade release-fixtures released-programs
-.PHONY: test-long second-tier large book dev picture dist image dist-test packed-program versus elections operations sim-operations
+.PHONY: test-long second-tier large book dev picture dist image dist-test packed-program versus elections operations sim-operations zones
 
 define HELP
 Run
@@ -75,6 +75,7 @@ Test
 Measure, as docs/BENCHMARKS.md describes
   bench, versus        Baton alone; beside RocketMQ, Kafka and NATS
   failover, grpc-cost  what clients go through; processor time for a gRPC message
+  zones                sends and failovers between three zones
   elections            other election systems under the same faults (SEEDS=20 TRACE=bully)
 endef
 
@@ -171,6 +172,11 @@ operations: programs
 
 sim-operations: tools
 	@export $(WITH_STEPS) BATON_OPERATIONS_SEEDS=$(or $(SEEDS),1000) && $(XTASK) optimized --test sim no_order_of -- --nocapture
+
+# As root. The longest step watches for needless elections for MINUTES.
+zones: export BATON_PROGRAMS = $(TARGET)/release
+zones: build
+	@export MINUTES=$(or $(MINUTES),10) && $(XTASK) optimized --test chaos -- --ignored zone_figures --nocapture
 
 # Each of the million messages creates a queue, for which a disk would take an hour and more.
 large: export BATON_PROGRAMS = $(TARGET)/release

@@ -1,5 +1,7 @@
 //! A replica's disk is slow, or its zone is far: the two faster replicas of three set the pace.
 
+mod figures;
+
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::interposed::Disk;
 use baton_tests::queries::Replicas;

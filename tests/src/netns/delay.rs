@@ -14,22 +14,28 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-/// How the true and the second hardware addresses begin.
-const DIRECT: [u8; 3] = [0x02, 0xba, 0x70];
+/// How the true and the second hardware addresses begin. The fourth byte is the round trip in ms.
+const DIRECT: [u8; 4] = [0x02, 0xba, 0x70, 0];
 const DETOUR: [u8; 3] = [0x02, 0xba, 0x71];
 const DEVICE: &str = "delay";
-
-/// The round trip between a far host and the others.
-const ROUND_TRIP: Duration = Duration::from_millis(30);
 
 impl Network {
     /// Puts a host 30 ms away from all others but the test's, until [`Network::heal`]. The device and its threads last
     /// as long as this process.
     pub fn move_away(&self, host: &str) -> Result<(), String> {
+        self.set_round_trip(&[host], &Vec::from_iter(self.names()), 30)
+    }
+
+    /// Does the same for any distance between two groups of hosts.
+    pub fn set_round_trip(&self, one: &[&str], other: &[&str], ms: u8) -> Result<(), String> {
         self.detour.get_or_init(|| self.open_detour()).clone()?;
-        let (far, others) = (self.host(host), self.names().map(|name| self.host(name)).collect::<Vec<_>>());
-        self.set_neighbors(far, others.iter().copied(), detour)?;
-        others.iter().try_for_each(|other| self.set_neighbors(other, [far].into_iter(), detour))
+        let detour = |host: &Host| host.hardware_address().replacen(":70:00:", &format!(":71:{ms:02x}:"), 1);
+        for (from, to) in [(one, other), (other, one)] {
+            for host in from {
+                self.set_neighbors(self.host(host), to.iter().map(|name| self.host(name)), detour)?;
+            }
+        }
+        Ok(())
     }
 
     fn open_detour(&self) -> Result<(), String> {
@@ -40,10 +46,6 @@ impl Network {
         std::thread::spawn(move || relay(&tap));
         Ok(())
     }
-}
-
-fn detour(host: &Host) -> String {
-    host.hardware_address().replacen(":70:", ":71:", 1)
 }
 
 /// Moves the calling thread into the namespace.
@@ -66,9 +68,9 @@ fn relay(tap: &Arc<File>) {
     while let Ok(length) = (&**tap).read(&mut frame) {
         if frame.starts_with(&DETOUR) {
             // The receiver's address comes first. From the sender's the bridge learns where the detour is.
-            frame[..3].copy_from_slice(&DIRECT);
-            frame[6..9].copy_from_slice(&DETOUR);
-            let due = Instant::now() + ROUND_TRIP / 2;
+            let due = Instant::now() + Duration::from_millis(frame[3].into()) / 2;
+            frame.copy_within(..4, 6);
+            frame[..4].copy_from_slice(&DIRECT);
             let path = paths.entry((frame[5], frame[11])).or_insert_with(|| open_path(tap.clone()));
             let _ended = path.send((due, frame[..length].to_vec()));
         }
