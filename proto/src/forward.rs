@@ -5,6 +5,7 @@ use crate::header::{Field, HeaderError, Member};
 use crate::remoting::{Frame, PackedFields};
 use crate::{BrokerId, Epoch, Millis, Offset};
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 const HEADER: &str = "forwarded request";
@@ -22,6 +23,9 @@ pub const REPEAT_AGE: &str = "batonRepeatAge";
 pub const EARLIER_TWINS: &str = "batonEarlierTwins";
 /// See [`Repeat::first_append`].
 pub const FIRST_APPEND: &str = "batonFirstAppend";
+/// A random number of 32 bits that all attempts of one pop share. With it a repeat gives back the messages whose
+/// response was lost.
+pub const POP_ID: &str = "batonPopId";
 /// Marks a send whose message ids were made for one call of its producer. An equal message is then provably a repeat.
 pub const UNIQUE_IDS: &str = "batonUniqueIds";
 /// In a send of a message group: the number of the topic's layout that has led it to this queue.
@@ -37,6 +41,14 @@ pub fn repeat_age(ext: &PackedFields) -> Option<Millis> {
     const LONGEST: Millis = 120_000;
     ext.get(REPEAT_AGE)?.parse().ok().map(|age| LONGEST.min(age))
 }
+
+/// Reads [`POP_ID`].
+pub fn pop_id(ext: &PackedFields) -> Option<PopId> {
+    ext.get(POP_ID)?.parse().ok()
+}
+
+/// See [`POP_ID`].
+pub type PopId = NonZeroU32;
 
 /// What a relay says about a send that an earlier master may have appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -11,8 +11,8 @@ pub mod v2;
 
 pub use handles::{Receipt, TransactionId};
 pub use metadata::{
-    AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, MASTER_EPOCH, REPEAT_AGE, Signature, TIMEOUT,
-    parse_timeout,
+    AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, MASTER_EPOCH, POP_ID, REPEAT_AGE, Signature,
+    TIMEOUT, parse_timeout,
 };
 
 use bytes::Bytes;

@@ -10,13 +10,14 @@ use crate::Proxy;
 use crate::stop::unless_stopped;
 use forwarding::ForwardRefusal;
 use forwarding::driver::Driver;
+use forwarding::remoting::new_pop_id;
 use forwarding::treatment::Treatment;
 use futures_util::future::BoxFuture;
 use link::{Grpc, UnaryCall};
 use node::grpc::{Channel, Peer, Request, Response, Service};
 use proto::grpc::v2::receive_message_response::Content;
 use proto::grpc::v2::{Code, ReceiveMessageResponse};
-use proto::grpc::{MASTER_EPOCH, REPEAT_AGE, SERVICE, TIMEOUT, parse_timeout};
+use proto::grpc::{MASTER_EPOCH, POP_ID, REPEAT_AGE, SERVICE, TIMEOUT, parse_timeout};
 use proto::remoting::MAX_FRAME;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +47,7 @@ impl Channel for Client {
             match request.uri().path().strip_prefix(SERVICE) {
                 Some("Telemetry") => telemetry::open(self.driver.transport(), request),
                 Some("ReceiveMessage") => {
+                    request.headers_mut().insert(POP_ID, new_pop_id().get().into());
                     let stop = &self.driver.transport().peer.graceful_stop;
                     let answer = unless_stopped(stop, self.unary(request)).await;
                     answer.unwrap_or_else(|| Ok(no_message())).unwrap_or_else(tonic::Status::into_http)

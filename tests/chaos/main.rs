@@ -23,6 +23,7 @@ mod freeze;
 mod grpc;
 mod integrity;
 mod left_behind;
+mod lost_deliveries;
 mod lost_metadata;
 mod master_dies;
 mod master_hangs;

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use node::remoting::{Client, ClientConnection};
 use proto::Millis;
 use proto::code::{request, response};
-use proto::forward::{self, EARLIER_TWINS, ForwardOutcome, MAY_HAVE_EFFECT, REPEAT_AGE};
+use proto::forward::{self, EARLIER_TWINS, ForwardOutcome, MAY_HAVE_EFFECT, POP_ID, PopId, REPEAT_AGE};
 use proto::header::{RelayHelloRequest, RelayHelloResponse};
 use proto::remoting::Frame;
 use std::sync::Arc;
@@ -30,13 +30,17 @@ pub struct Link {
     pub connection: Arc<ClientConnection>,
     /// Whether the broker says that it checks users.
     pub checks_users: bool,
+    /// Whether a client's pop may have [`POP_ID`].
+    pub knows_pop_ids: bool,
 }
 
 /// Opens a connection that nobody else uses. A relay that is a stranger to the broker signs its hello as `user`.
 pub async fn connect(client: &Client, target: &Target, user: Option<&(String, String)>) -> Result<Link, String> {
     let client = client.with_own_connections();
     let connection = client.connection(&target.address).await.map_err(|error| error.to_string())?;
-    let Some(mut hello) = hello(target) else { return Ok(Link { connection, checks_users: false }) };
+    let Some(mut hello) = hello(target) else {
+        return Ok(Link { connection, checks_users: false, knows_pop_ids: false });
+    };
     if let Some((name, password)) = user {
         proto::acl::sign(&mut hello, name, password);
     }
@@ -44,8 +48,13 @@ pub async fn connect(client: &Client, target: &Target, user: Option<&(String, St
     if answer.code != response::SUCCESS {
         return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default()));
     }
-    let checks_users = answer.header().is_ok_and(|header: RelayHelloResponse| header.checks_users);
-    Ok(Link { connection, checks_users })
+    let RelayHelloResponse { checks_users, knows_pop_ids } = answer.header().unwrap_or_default();
+    Ok(Link { connection, checks_users, knows_pop_ids: knows_pop_ids == Some(true) })
+}
+
+/// See [`POP_ID`].
+pub fn new_pop_id() -> PopId {
+    PopId::new(node::random::id() as u32).unwrap_or(PopId::MIN)
 }
 
 /// A client's request.
@@ -58,6 +67,16 @@ pub struct Relayed {
 impl From<Frame> for Relayed {
     fn from(frame: Frame) -> Relayed {
         Relayed { frame, earlier_twins: 0 }
+    }
+}
+
+impl Link {
+    /// Queues an attempt of a client's request.
+    pub fn send(&self, mut attempt: Frame) -> BoxFuture<'static, Attempt<Frame>> {
+        if !self.knows_pop_ids {
+            attempt.ext.remove(POP_ID);
+        }
+        send(&self.connection, attempt, ATTEMPT_TIMEOUT)
     }
 }
 

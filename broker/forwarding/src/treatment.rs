@@ -81,7 +81,7 @@ fn row(code: i32) -> (Treatment, Sender) {
         SEND_MESSAGE | SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE => (Treatment::SEND, Application),
         // A requester ignores a reply that comes twice, and a timer may be recalled twice.
         SEND_REPLY_MESSAGE | SEND_REPLY_MESSAGE_V2 | RECALL_MESSAGE => (REPEATABLE, Application),
-        // The messages of a pop whose answer is lost come again when their time is over.
+        // The messages of a pop whose answer is lost come again: at once if it has an id, or else after their time.
         PULL_MESSAGE | LITE_PULL_MESSAGE | POP_MESSAGE | POP_LITE_MESSAGE | NOTIFICATION => (REPEATABLE, Application),
         // The message may be consumed once more than its group allows. After a failure Java's client does the same, and
         // the C++ client up to 1.2.4 forgets the message.

@@ -16,6 +16,7 @@ pub(crate) mod receipts;
 
 use catalog::{InFlight, InFlightRun, PopChange, PopProgress};
 use in_flight::InFlightMessages;
+use proto::forward::PopId;
 use std::collections::BTreeMap;
 
 /// Maximum length of an attempt's id that is kept. Clients send a UUID.
@@ -59,6 +60,7 @@ pub(crate) struct ReadMessages<'a> {
     pub wanted: &'a [i64],
     /// Where the next read begins.
     pub next: i64,
+    pub by: Option<PopId>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -210,13 +212,26 @@ impl PopQueue {
         }
         for run in handed_out.chunk_by(|one, next| (one.0 + 1, one.1) == *next) {
             let (first, attempts) = run[0];
-            let message = InFlight { pop_time, visible_at, attempts, ..InFlight::default() };
+            let message = InFlight { pop_time, visible_at, attempts, pop_id: read.by, ..InFlight::default() };
             self.in_flight.put(first..first + run.len() as i64, message);
         }
         self.order = short(order);
         self.next = self.next.max(read.next);
         self.pass_done();
         handed_out
+    }
+
+    /// No consumer has got the messages of this pop. They are due at once, and their delivery does not count.
+    pub(crate) fn give_back(&mut self, pop: PopId, now: i64) {
+        for InFlightRun { offset, count, message } in self.invisible_runs_of(pop, now) {
+            let set_back = message.pop_time.saturating_sub(now);
+            let due = InFlight { visible_at: now, set_back, is_suspended: true, pop_id: None, ..message };
+            self.in_flight.put(offset..offset + count, due);
+        }
+    }
+
+    pub(crate) fn invisible_runs_of(&self, pop: PopId, now: i64) -> Vec<InFlightRun> {
+        self.in_flight.runs().filter(|run| run.message.pop_id == Some(pop) && run.message.visible_at > now).collect()
     }
 
     fn is_new(&self, offset: i64) -> bool {

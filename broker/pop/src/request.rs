@@ -17,10 +17,11 @@ use config::Config;
 use config::error::OperationError;
 use groups::{Caller, GroupQueue, ReadFilter, retry_topics};
 use node::clock::wall_ms;
+use proto::forward::PopId;
 use proto::pop::{MOST_MESSAGES, ORDER_REVIVE_QUEUE, OffsetInfo, ReceiptHandle};
 use queues::{DISPATCH_TIMEOUT, Eventual, Outcome, Replica};
 use read::Popped;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -61,6 +62,10 @@ pub struct PopRequest {
     pub attempt_id: Option<String>,
     /// Whether this pop goes on where a pop of the same call has found nothing, so that it retries no attempt.
     pub is_continued: bool,
+    /// Stays the same when a relay repeats the pop.
+    pub id: Option<PopId>,
+    /// Whether the response to an earlier pop with this id was lost.
+    pub is_repeat: bool,
     /// Whether the consumer acknowledges an old message that has failed for the last time, and makes no dead letter.
     pub drops_exhausted: bool,
 }
@@ -76,6 +81,8 @@ struct Pop {
     deadline: Instant,
     /// The client whose lite topics are read, in place of the queues of `from`.
     lite: Option<LiteClient>,
+    /// A repeat may reach a new master before that knows what is in flight.
+    gives_back: Once,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -158,7 +165,7 @@ impl Pop {
         let filter = filter(request.expression_type.as_deref(), request.expression.as_deref())?;
         let in_order = is_light_queue(&replica.catalog, &replica.config, &request.topic) || request.in_order;
         let order = order(in_order, request.attempt_id.clone());
-        Ok(Pop { master, caller, request, from, filter, order, deadline, lite: None })
+        Ok(Pop { master, caller, request, from, filter, order, deadline, lite: None, gives_back: Once::new() })
     }
 
     /// The messages in flight. `None` until the mastership has loaded them, and once it is over.

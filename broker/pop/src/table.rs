@@ -5,6 +5,7 @@ use crate::queue::receipts::{Issuer, Receipt, ReceiptOutcome};
 use crate::queue::{Claim, PopOrder, PopQueue, ReadMessages};
 use catalog::{InFlight, PopProgress, Progress};
 use groups::GroupQueue;
+use proto::forward::PopId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use timers::SetBackDetector;
@@ -275,15 +276,26 @@ impl PopTable {
         group: &Arc<str>,
         order: &PopOrder,
     ) -> Vec<AttemptBatch> {
-        let of_topic = |topic: &Arc<str>| {
-            let queue = |queue_id| GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
-            self.queues.range(queue(0)..=queue(i32::MAX))
-        };
         let batch = |(name, entry): (&GroupQueue, &Entry)| {
             let pop_time = entry.queue.popped_by(order)?;
             Some(AttemptBatch { queue: name.clone(), messages: entry.queue.in_flight(), pop_time })
         };
-        topics.iter().flat_map(of_topic).filter_map(batch).collect()
+        self.queues_of(topics, group).filter_map(batch).collect()
+    }
+
+    /// See [`PopQueue::give_back`].
+    pub(crate) fn give_back(&mut self, topics: &[Arc<str>], group: &Arc<str>, pop: PopId, now: i64) {
+        let lost = self.queues_of(topics, group).filter(|(_, it)| !it.queue.invisible_runs_of(pop, now).is_empty());
+        for name in Vec::from_iter(lost.map(|(name, _)| name.clone())) {
+            self.update(&name, |queue| queue.give_back(pop, now));
+        }
+    }
+
+    fn queues_of(&self, topics: &[Arc<str>], group: &Arc<str>) -> impl Iterator<Item = (&GroupQueue, &Entry)> {
+        topics.iter().flat_map(|topic| {
+            let queue = |queue_id| GroupQueue { topic: topic.clone(), group: group.clone(), queue_id };
+            self.queues.range(queue(0)..=queue(i32::MAX))
+        })
     }
 
     pub(crate) fn is_blocked(&self, name: &GroupQueue, order: &PopOrder, now: i64) -> bool {

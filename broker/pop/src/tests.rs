@@ -165,6 +165,29 @@ async fn a_restarted_master_knows_what_is_in_flight() {
 }
 
 #[tokio::test]
+async fn a_repeated_pop_gets_the_messages_of_its_lost_response_and_no_others() {
+    for in_order in [false, true] {
+        let folder = tempdir().unwrap();
+        let with_id = |id: u32| PopRequest { id: id.try_into().ok(), in_order, ..request(1, LONG) };
+        let repeat = |id, poll_time| PopRequest { is_repeat: true, max_messages: 32, poll_time, ..with_id(id) };
+        let first = Fixture::open(folder.path()).await;
+        first.send(&["received", "lost"]).await;
+        let received = first.pop(with_id(1)).await;
+        if in_order {
+            first.ack(&received[0]).await;
+        }
+        assert_eq!(bodies(&first.pop(with_id(2)).await), ["lost"]);
+        first.pops.record();
+        first.broker.close().await;
+
+        let second = Fixture::open(folder.path()).await;
+        assert!(second.pop(repeat(3, 100)).await.is_empty());
+        let again = second.pop(repeat(2, 20_000)).await;
+        assert_eq!((bodies(&again), again[0].attempts), (vec!["lost"], 0));
+    }
+}
+
+#[tokio::test]
 async fn only_what_is_not_acknowledged_comes_again_and_not_before_its_time() {
     let folder = tempdir().unwrap();
     let master = Fixture::open(folder.path()).await;

@@ -7,12 +7,14 @@ use super::sessions::Sessions;
 use crate::wire::no_namespaces;
 use auth::{Check, Principal};
 use axum::http::HeaderMap;
+use forwarding::remoting::new_pop_id;
 use groups::clients::MAX_ID_BYTES;
 use node::grpc::Peer;
+use proto::forward::PopId;
 use proto::grpc::v2::{Code, Resource, Status};
 use proto::grpc::{
-    AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, MASTER_EPOCH, REPEAT_AGE, Signature, TIMEOUT,
-    parse_timeout,
+    AUTHORIZATION, CLIENT_ID, CLIENT_VERSION, DATE_TIME, LANGUAGE, MASTER_EPOCH, POP_ID, REPEAT_AGE, Signature,
+    TIMEOUT, parse_timeout,
 };
 use proto::remoting::Language;
 use proto::{Epoch, Millis, light_queue, printable, topic};
@@ -60,6 +62,11 @@ impl Arrival {
     pub fn relayed(&self) -> Relayed {
         let epoch = text(&self.headers, MASTER_EPOCH).parse().ok();
         Relayed { epoch, repeat_age: epoch.and(text(&self.headers, REPEAT_AGE).parse().ok()) }
+    }
+
+    /// The id of a receive's pops. The attempts of a call that `mqproxy` repeats share it.
+    pub fn pop_id(&self) -> PopId {
+        text(&self.headers, POP_ID).parse().unwrap_or_else(|_| new_pop_id())
     }
 
     /// What the client's SDK takes.

@@ -22,6 +22,7 @@ use pop::{PollResult, PopRequest};
 use prost::Message;
 use proto::body::SubscriptionGroupConfig;
 use proto::code::request;
+use proto::forward::PopId;
 use proto::grpc::outgoing::{BodyDigest, Delivery};
 use proto::grpc::v2::receive_message_response::Content;
 use proto::grpc::v2::{self, Code, Encoding, Status};
@@ -63,6 +64,9 @@ struct Receive<'a> {
     queue_id: i32,
     invisible_time: i64,
     digest: BodyDigest,
+    pop_id: PopId,
+    /// Whether `mqproxy` has not got the answer to an earlier attempt of this call.
+    is_repeat: bool,
 }
 
 pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -> Result<EncodedResponse, Status> {
@@ -128,8 +132,18 @@ pub async fn receive(arrival: Arrival, mut request: v2::ReceiveMessageRequest) -
     };
     let sources = sets_to_read.into_iter().map(source).map(Arc::new).collect();
     let resource = queue.topic.clone().unwrap_or_default();
-    let digest = abilities.digest;
-    let receive = Receive { session, request: &request, resource, settings, filter, queue_id, invisible_time, digest };
+    let receive = Receive {
+        session,
+        request: &request,
+        resource,
+        settings,
+        filter,
+        queue_id,
+        invisible_time,
+        digest: abilities.digest,
+        pop_id: arrival.pop_id(),
+        is_repeat: arrival.relayed().repeat_age.is_some(),
+    };
     let messages = receive.until_the_end(&arrival, sources).await?;
 
     let renewed = messages.iter().filter(|_| request.auto_renew).flat_map(|message| &message.system_properties);
@@ -230,6 +244,8 @@ impl Receive<'_> {
             in_order: self.settings.consume_message_orderly,
             attempt_id: self.request.attempt_id.clone().filter(|id| !id.is_empty()),
             is_continued,
+            id: Some(self.pop_id),
+            is_repeat: self.is_repeat,
             drops_exhausted: false,
         };
         let overdue_at = Instant::now() + Duration::from_millis(poll_time as u64) + SHORTEST_POP;

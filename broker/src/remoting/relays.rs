@@ -53,5 +53,6 @@ pub(super) fn hello(server: &Arc<Server>, connection: &Arc<Connection>, command:
     server.broker.replica.check_set(&hello.broker_name).map_err(|why| refuse(response::SERVICE_NOT_AVAILABLE, why))?;
     let once = |_| refuse(response::SYSTEM_ERROR, "this connection has had its hello");
     ConnectionState::of(connection).relay.set(hello).map_err(once)?;
-    Ok(Reply::Now(success().with_header(&RelayHelloResponse { checks_users: server.access_control.is_on() })))
+    let response = RelayHelloResponse { checks_users: server.access_control.is_on(), knows_pop_ids: Some(true) };
+    Ok(Reply::Now(success().with_header(&response)))
 }

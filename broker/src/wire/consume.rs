@@ -18,7 +18,7 @@ use node::clock::wall_ms;
 use node::remoting::{Connection, Reply};
 use pop::{PollResult, Polled, PopRequest, check_set};
 use proto::code::{request, response};
-use proto::forward::repeat_age;
+use proto::forward::{pop_id, repeat_age};
 use proto::header::*;
 use proto::json::from_request;
 use proto::pop::ReceiptHandle;
@@ -136,6 +136,7 @@ pub(crate) fn pop(server: &Arc<Server>, request: ClientRequest) -> Handled {
         request::POP_LITE_MESSAGE => headers::read_lite_pop(header(frame)?),
         _ => PopRequest { drops_exhausted: frame.language == Language::JAVA, ..headers::read_pop(header(frame)?) },
     };
+    let pop = PopRequest { id: pop_id(&frame.ext), is_repeat: repeat_age(&frame.ext).is_some(), ..pop };
     let popped = server.broker.pops.pop(caller, pop);
     answer_or_repeat(server, request, popped, polled)
 }

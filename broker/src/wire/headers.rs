@@ -6,6 +6,7 @@ use groups::{PullRequest, Pulled};
 use pop::{Polled, PopRequest, PoppedMessage, TimeChange};
 use produce::{Accepted, SendRequest, TopicTemplate};
 use proto::code::{request, response};
+use proto::forward::{POP_ID, PopId, REPEAT_AGE};
 use proto::header::*;
 use proto::light_queue::LITE_TOPIC_FIELD;
 use proto::message::sys_flag::{TRANSACTION_COMMIT, TRANSACTION_ROLLBACK};
@@ -159,7 +160,7 @@ pub fn read_pop(header: PopMessageRequest) -> PopRequest {
         in_order: header.order == Some(true),
         attempt_id: header.attempt_id,
         is_continued: header.is_continued == Some(true),
-        drops_exhausted: false,
+        ..Default::default()
     }
 }
 
@@ -179,7 +180,9 @@ pub fn read_lite_pop(header: PopLiteMessageRequest) -> PopRequest {
 }
 
 pub fn frame_of_pop(pop: PopRequest) -> Frame {
-    match pop.lite_client {
+    let marks = [(POP_ID, pop.id.map(PopId::get)), (REPEAT_AGE, pop.is_repeat.then_some(0))];
+    let marks = marks.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let frame = match pop.lite_client {
         Some(client_id) => Frame::request(request::POP_LITE_MESSAGE).with_header(&PopLiteMessageRequest {
             client_id,
             consumer_group: pop.group,
@@ -206,7 +209,8 @@ pub fn frame_of_pop(pop: PopRequest) -> Frame {
             attempt_id: pop.attempt_id,
             is_continued: pop.is_continued.then_some(true),
         }),
-    }
+    };
+    marks.fold(frame, |frame, (name, value)| frame.with_ext(name, value))
 }
 
 pub fn read_polled(header: PopMessageResponse) -> Polled {

@@ -8,7 +8,7 @@ use std::fmt;
 
 /// Fields that some clients send and do not sign: Go's its token, which Java's signs, Java's its zone, and Java's up to
 /// 4.9.3 the mark of a query by unique key. A replica or a proxy adds the others when it passes a request on.
-const UNSIGNED: [&str; 11] = [
+const UNSIGNED: [&str; 12] = [
     "SecurityToken",
     "__ZONE_NAME",
     "__ZONE_MODE",
@@ -20,6 +20,7 @@ const UNSIGNED: [&str; 11] = [
     proto::forward::REPEAT_AGE,
     proto::forward::EARLIER_TWINS,
     proto::forward::FIRST_APPEND,
+    proto::forward::POP_ID,
 ];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -12,6 +12,8 @@ pub const TIMEOUT: &str = "grpc-timeout";
 pub const MASTER_EPOCH: &str = "baton-master-epoch";
 /// From `mqproxy`: see [`crate::forward::REPEAT_AGE`].
 pub const REPEAT_AGE: &str = "baton-repeat-age";
+/// From `mqproxy`: see [`crate::forward::POP_ID`].
+pub const POP_ID: &str = "baton-pop-id";
 
 /// `MQv2-HMAC-SHA1 Credential=USER[/…], SignedHeaders=x-mq-date-time, Signature=HEX`
 ///

@@ -25,5 +25,7 @@ header! {
     }
     pub struct RelayHelloResponse {
         checks_users: bool = "checksUsers",
+        /// Without this, the broker takes [`crate::forward::POP_ID`] for a field that the client has to sign.
+        knows_pop_ids: Option<bool> = "knowsPopIds",
     }
 }

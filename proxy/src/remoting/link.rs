@@ -7,7 +7,7 @@ use crate::routes::Arrival;
 use forwarding::driver::{Attempt, Transport};
 use forwarding::masters::{Access, Availabilities, Target};
 use forwarding::relay::Order;
-use forwarding::remoting::{ATTEMPT_TIMEOUT, Link, Relayed};
+use forwarding::remoting::{Link, Relayed, new_pop_id};
 use forwarding::treatment::Treatment;
 use forwarding::twins::Twins;
 use futures_util::future::BoxFuture;
@@ -16,6 +16,8 @@ use node::remoting::client::PeerHandler;
 use node::remoting::{ClientConnection, Connection};
 use parking_lot::Mutex;
 use proto::Millis;
+use proto::code::request::POP_MESSAGE;
+use proto::forward::POP_ID;
 use proto::remoting::Frame;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -67,6 +69,7 @@ impl Remoting {
             self.registration.lock().note(monotonic_ms(), &frame, &self.client.output);
         }
         let earlier_twins = if treatment == Treatment::SEND { self.twins.lock().count(&frame) } else { 0 };
+        let frame = if frame.code == POP_MESSAGE { frame.with_ext(POP_ID, new_pop_id()) } else { frame };
         Relayed { frame, earlier_twins }
     }
 
@@ -113,7 +116,7 @@ impl Remoting {
 impl Transport for Remoting {
     type Request = Relayed;
     type Answer = Frame;
-    type Link = Arc<ClientConnection>;
+    type Link = Link;
 
     fn set<'a>(&'a self, all: &'a Availabilities, linked: Option<&'a str>) -> Option<&'a str> {
         match &*self.set {
@@ -127,7 +130,7 @@ impl Transport for Remoting {
         Order::OfConnection(0)
     }
 
-    async fn connect(&self, target: &Target) -> Result<Arc<ClientConnection>, String> {
+    async fn connect(&self, target: &Target) -> Result<Link, String> {
         if self.store_host.get().is_none() {
             let resolved = self.resolve_own_address(&target.set).await;
             self.store_host.get_or_init(|| resolved.unwrap_or(self.client.local));
@@ -136,15 +139,14 @@ impl Transport for Remoting {
         let client = self.proxy.client.clone().with_handler(self.way_back(own_link.clone()));
         // Older brokers close a connection that begins with a PROXY header.
         let client = client.on_behalf_of(&self.client, target.access != Access::Foreign);
-        let Link { connection: link, checks_users } =
-            forwarding::remoting::connect(&client, target, self.proxy.user.as_ref()).await?;
-        let checked = self.proxy.check_broker(&target.address, checks_users, self.client.standing);
+        let link = forwarding::remoting::connect(&client, target, self.proxy.user.as_ref()).await?;
+        let checked = self.proxy.check_broker(&target.address, link.checks_users, self.client.standing);
         *self.objection.lock() = checked.clone().err();
         checked?;
-        own_link.get_or_init(|| Arc::downgrade(&link));
+        own_link.get_or_init(|| Arc::downgrade(&link.connection));
         for request in self.registration.lock().requests(monotonic_ms()) {
             // The client has had its answer from an earlier broker.
-            drop(forwarding::remoting::send(&link, Frame { flag: 0, ..request.clone() }, ATTEMPT_TIMEOUT));
+            drop(link.send(Frame { flag: 0, ..request.clone() }));
         }
         let mut settles_at = self.settles_at.lock();
         let has_moved = settles_at.is_some();
@@ -153,19 +155,14 @@ impl Transport for Remoting {
         Ok(link)
     }
 
-    async fn closed(link: &Arc<ClientConnection>) {
-        link.closed().await;
+    async fn closed(link: &Link) {
+        link.connection.closed().await;
     }
 
-    fn send(
-        &self,
-        link: &Arc<ClientConnection>,
-        request: &Relayed,
-        repeat_age: Option<Millis>,
-    ) -> BoxFuture<'static, Attempt<Frame>> {
+    fn send(&self, link: &Link, request: &Relayed, repeat_age: Option<Millis>) -> BoxFuture<'static, Attempt<Frame>> {
         if repeat_age.is_some() {
             self.proxy.metrics.repeats.inc();
         }
-        forwarding::remoting::send(link, request.attempt(repeat_age), ATTEMPT_TIMEOUT)
+        link.send(request.attempt(repeat_age))
     }
 }

@@ -3,6 +3,7 @@
 //! It belongs to the group's committed offset, which is the lowest message that is not done. Without it a successor
 //! would deliver everything from there on again, also what is acknowledged.
 
+use proto::forward::PopId;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -68,6 +69,9 @@ pub struct InFlight {
     /// Its consumer has chosen `visible_at`. That ends its renewals, also by a replica that has not seen the choice.
     #[serde(rename = "c", skip_serializing_if = "std::ops::Not::not")]
     pub is_timed_by_consumer: bool,
+    /// The pop that has taken it, until a receipt shows that a consumer has it.
+    #[serde(rename = "i", skip_serializing_if = "Option::is_none")]
+    pub pop_id: Option<PopId>,
 }
 
 fn is_zero<T: Default + PartialEq>(number: &T) -> bool {

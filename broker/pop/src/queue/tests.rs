@@ -20,7 +20,7 @@ fn pop(queue: &mut PopQueue, order: &PopOrder, now: i64, max: i64, end: i64) -> 
         Claim::From(from) => {
             let next = (from + max).min(end).max(from);
             let wanted: Vec<i64> = (from..next).collect();
-            Ok(queue.hand_out(order, ReadMessages { from, wanted: &wanted, next }, now, now + INVISIBLE))
+            Ok(queue.hand_out(order, ReadMessages { from, wanted: &wanted, next, by: None }, now, now + INVISIBLE))
         }
         refused => Err(refused),
     }
@@ -199,7 +199,10 @@ fn a_group_follows_the_offset_that_an_operator_sets() {
     assert_eq!(queue.claim(&PopOrder::Any, 2), Claim::From(15));
     assert_eq!(queue.claim(&PopOrder::Any, 2), Claim::Busy);
     queue.moved(0);
-    assert_eq!(queue.hand_out(&PopOrder::Any, ReadMessages { from: 15, wanted: &[15], next: 16 }, 2, 102), []);
+    assert_eq!(
+        queue.hand_out(&PopOrder::Any, ReadMessages { from: 15, wanted: &[15], next: 16, by: None }, 2, 102),
+        []
+    );
     assert_eq!(offsets(pop(&mut queue, &PopOrder::Any, 3, 2, 99)), [0, 1]);
 }
 

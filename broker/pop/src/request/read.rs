@@ -124,16 +124,7 @@ impl Pop {
         let (PopOrder::InOrder { attempt_id: Some(_) }, Some(state)) = (&self.order, self.state()) else {
             return popped;
         };
-        let topics = match &self.lite {
-            Some(client) => lite::readable_queues(pops, client),
-            None => self
-                .from
-                .retry_topics(&pops.replica)
-                .into_iter()
-                .map(Arc::from)
-                .chain([self.from.topic.clone()])
-                .collect(),
-        };
+        let topics = self.topics(pops);
         let batches = state.with_table(|table| table.batches_of_attempt(&topics, &self.from.group, &self.order));
         popped.other_members = self.other_members(pops);
         // The handles of the lost response must not work any more.
@@ -143,6 +134,29 @@ impl Pop {
         }
         self.filter.shrink();
         popped
+    }
+
+    /// Lets the messages come again that an earlier attempt of this pop has taken.
+    fn give_back_lost(&self, pops: &Pops, state: &PopState) {
+        let Some(id) = self.request.id.filter(|_| self.request.is_repeat) else { return };
+        self.gives_back.call_once(|| {
+            let topics = self.topics(pops);
+            state.with_table(|table| table.give_back(&topics, &self.from.group, id, wall_ms()));
+        });
+    }
+
+    /// All topics whose messages this pop may take.
+    fn topics(&self, pops: &Pops) -> Vec<Arc<str>> {
+        match &self.lite {
+            Some(client) => lite::readable_queues(pops, client),
+            None => self
+                .from
+                .retry_topics(&pops.replica)
+                .into_iter()
+                .map(Arc::from)
+                .chain([self.from.topic.clone()])
+                .collect(),
+        }
     }
 
     /// Takes up to the wanted number of messages.
@@ -187,9 +201,8 @@ impl Pop {
     async fn take_from_queues(&self, pops: &Arc<Pops>) -> Popped {
         let replica = &pops.replica;
         let mut popped = Popped { pop_time: wall_ms(), other_members: self.other_members(pops), ..Popped::default() };
-        if self.state().is_none() {
-            return popped;
-        }
+        let Some(state) = self.state() else { return popped };
+        self.give_back_lost(pops, &state);
         if let Some(client) = &self.lite {
             self.read_lite_topics(pops, client, &mut popped).await;
             return popped;
@@ -406,7 +419,9 @@ impl Pop {
                 table.move_into_bounds(queue, from, next);
             }
             match next > from && !is_moved {
-                true => drop(table.hand_out(queue, &self.order, ReadMessages { from, wanted: &[], next }, 0, 0)),
+                true => {
+                    drop(table.hand_out(queue, &self.order, ReadMessages { from, wanted: &[], next, by: None }, 0, 0))
+                }
                 false => table.release(queue),
             }
         });
@@ -417,7 +432,7 @@ impl Pop {
     fn hand_out(&self, pops: &Pops, claim: &Claim<'_>, found: &GetResult, popped: &mut Popped) -> Next {
         let replica = &pops.replica;
         let Claim { ref state, queue, from } = *claim;
-        let read = ReadMessages { from, wanted: &found.offsets, next: found.next_begin_offset };
+        let read = ReadMessages { from, wanted: &found.offsets, next: found.next_begin_offset, by: self.request.id };
         let visible_at = popped.pop_time.saturating_add(self.request.invisible_ms.max(0));
         let mut counts =
             state.with_table(|table| table.hand_out(queue, &self.order, read, popped.pop_time, visible_at));

@@ -120,10 +120,8 @@ impl PopRecords {
             let message = InFlight {
                 pop_time: point.pop_time,
                 visible_at: point.pop_time.saturating_add(point.invisible_time),
-                set_back: 0,
-                attempts: 0,
                 is_suspended: point.suspend,
-                is_timed_by_consumer: false,
+                ..InFlight::default()
             };
             let offsets =
                 point.open_offsets().into_iter().filter(|offset| !acked.is_some_and(|acked| acked.contains(offset)));

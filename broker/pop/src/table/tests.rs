@@ -11,7 +11,13 @@ fn pop(table: &mut PopTable, name: &GroupQueue, count: i64, visible_at: i64) -> 
     let read = table.claim(name, Some(0), &PopOrder::Any, usize::MAX, 0);
     if let Read::From(from) = read {
         let wanted: Vec<i64> = (from..from + count).collect();
-        table.hand_out(name, &PopOrder::Any, ReadMessages { from, wanted: &wanted, next: from + count }, 1, visible_at);
+        table.hand_out(
+            name,
+            &PopOrder::Any,
+            ReadMessages { from, wanted: &wanted, next: from + count, by: None },
+            1,
+            visible_at,
+        );
     }
     read
 }
@@ -82,7 +88,7 @@ fn a_queue_that_is_popped_in_order_becomes_free_once() {
     let mut table = PopTable::default();
     let (name, order) = (queue("G", 0), PopOrder::InOrder { attempt_id: None });
     assert_eq!(table.claim(&name, Some(0), &order, usize::MAX, 0), Read::From(0));
-    table.hand_out(&name, &order, ReadMessages { from: 0, wanted: &[0], next: 1 }, 1, 100);
+    table.hand_out(&name, &order, ReadMessages { from: 0, wanted: &[0], next: 1, by: None }, 1, 100);
     assert_eq!(table.claim(&name, Some(0), &order, usize::MAX, 50), Read::Blocked);
     assert_eq!(table.due(100, 9), Due { messages: vec![], free: vec![name.clone()] });
     assert_eq!((table.due(100, 9), table.next_due()), (Due::default(), None));
@@ -108,7 +114,7 @@ fn messages_that_were_popped_in_order_are_copied_when_the_group_wants_any_order(
         let mut table = PopTable::default();
         let (name, order) = (queue("G", 0), PopOrder::InOrder { attempt_id: None });
         assert_eq!(table.claim(&name, Some(0), &order, max, 0), Read::From(0));
-        table.hand_out(&name, &order, ReadMessages { from: 0, wanted: &[0], next: 1 }, 1, 100);
+        table.hand_out(&name, &order, ReadMessages { from: 0, wanted: &[0], next: 1, by: None }, 1, 100);
         assert_eq!((table.due(100, 9).free.len(), table.next_due()), (1, None));
         assert_eq!(table.claim(&name, Some(0), &PopOrder::Any, max, 200), read);
         assert_eq!((table.next_due(), table.due(200, 9).messages.len()), (Some(100), 1), "{read:?}");
