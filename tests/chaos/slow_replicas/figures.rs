@@ -6,8 +6,9 @@ use super::wait_members;
 use baton_tests::cluster::ControllerForm;
 use baton_tests::process::binary;
 use baton_tests::proxy::Mqproxy;
-use baton_tests::{Cluster, ClusterSpec, SECOND};
+use baton_tests::{Cluster, ClusterSpec, SECOND, TIMEOUT, wait_until};
 use std::process::Command;
+use std::time::Instant;
 
 const SMALL: &str = "--producers 1 --inflight 1 --duration 5s";
 const LARGE: &str = "--producers 4 --inflight 16 --size 65536 --duration 5s";
@@ -91,19 +92,25 @@ fn zone_figures() {
     zones.set_round_trips(0, 0);
     zones.print_sends("0, 0 and 0 ms");
     zones.set_round_trips(2, 30);
-    zones.send("--producers 1 --inflight 1 --duration 15s");
+    let began = Instant::now();
+    wait_until("the far replica is a spare", TIMEOUT, || {
+        zones.send("--producers 1 --inflight 1 --duration 1s");
+        zones.cluster.replicas().is_some_and(|set| set.in_sync.len() == 2)
+    });
+    println!("the far master is a spare after {} s", began.elapsed().as_secs());
     wait_members(&zones.cluster, &[1, 2]);
     zones.print_sends("2, 30 and 30 ms");
     drop(zones);
 
     let zones = Zones::start().expect("a network, as before");
     zones.set_round_trips(30, 30);
-    zones.print_sends("30, 30 and 30 ms");
     let minutes = std::env::var("MINUTES").unwrap_or("10".to_owned());
     let before = (zones.cluster.wait_whole().master_epoch, zones.cluster.wait_leader());
     let sends = zones.send(&format!("--rate 200 --duration {minutes}m"));
     let after = (zones.cluster.wait_whole().master_epoch, zones.cluster.wait_leader());
     println!("{minutes} minutes: epoch and leader were {before:?}, and are {after:?}; {} sends failed", sends.errors);
+    // Not earlier, because TCP's congestion control may remember the shorter distance for ten seconds.
+    zones.print_sends("30, 30 and 30 ms");
     for _ in 0..5 {
         // The fourth election within a minute takes longer on purpose.
         zones.send("--rate 200 --duration 15s");

@@ -194,3 +194,11 @@
     - file: proto/src/message/identity.rs
       sound: '!is_reserved(name)'
       faulty: 'false'
+
+- name: LostDeliveriesWaitForTheirTime
+  what: popped messages whose answer is lost with the master's host stay invisible
+  test: lost_deliveries::messages_whose_answer_is_lost_come_again_at_once_and_no_others
+  edits:
+    - file: broker/pop/src/request/read.rs
+      sound: 'self.request.is_repeat'
+      faulty: 'false'
