@@ -160,7 +160,7 @@
 
 - name: ChangeKillsTheHandle
   what: after a repeated change of the invisible time an acknowledgement is answered and ignored
-  test: waiting::pop::queue::tests::a_change_of_the_time_can_be_repeated_and_keeps_the_handle
+  test: queue::tests::a_change_of_the_time_can_be_repeated_and_keeps_the_handle
   edits:
     - sound: pop_time.max(receipt.pop_time)
       faulty: pop_time.max(changed.pop_time)

@@ -229,7 +229,7 @@
 
 - name: LightQueuesExceedTheirLimit
   what: one message makes more light queues than the broker allows
-  test: quotas::coming_queues::tests::a_name_counts_until_its_queue_exists_or_for_an_hour
+  test: limits::coming_queues::tests::a_name_counts_until_its_queue_exists_or_for_an_hour
   edits:
     - sound: 'self.0.len() + new.len() <= room'
       faulty: 'room > 0'
@@ -454,7 +454,7 @@
 
 - name: SkewCancelsLongDelay
   what: a successor whose clock is seconds behind delivers delayed messages hours early
-  test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
+  test: delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
     - sound: 'CLOCK_SKEW_MS.max(delay)'
       faulty: 'CLOCK_SKEW_MS'

@@ -17,7 +17,7 @@
 
 - name: RenumberedDelayedMessagesAreSkipped
   what: what a delay level got after it began anew is never delivered
-  test: waiting::delay::level::tests::what_a_queue_that_began_anew_got_meanwhile_is_not_skipped
+  test: delay::level::tests::what_a_queue_that_began_anew_got_meanwhile_is_not_skipped
   edits:
     - sound: Next::Clamp(first)
       faulty: Next::Clamp(max)

@@ -37,7 +37,7 @@
 
 - name: MovedTimerOutlivesRecall
   what: a successor delivers a timer that was moved behind its recall
-  test: waiting::timers::schedule::tests::a_timer_that_was_moved_behind_its_recall_stays_recalled_for_a_successor
+  test: wheel::schedule::tests::a_timer_that_was_moved_behind_its_recall_stays_recalled_for_a_successor
   edits:
     - sound: '!self.first_waiting_due().is_some_and(recalls)'
       faulty: 'true'
@@ -58,21 +58,21 @@
 
 - name: ShortenedLevelDeliversAtOnce
   what: delayed messages come at once if their level was shortened
-  test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
+  test: delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
     - sound: stored().is_none_or(|stored| stored > latest)
       faulty: 'true'
 
 - name: ClockSkewDeliversAtOnce
   what: delayed messages come at once if the new master's clock is behind
-  test: waiting::delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
+  test: delay::level::tests::a_message_is_due_at_its_time_or_when_its_time_makes_no_sense
   edits:
     - sound: now.saturating_add(skew)
       faulty: now
 
 - name: OrderedPopGoesToRetryTopic
   what: what an earlier master handed out in order never comes again
-  test: waiting::pop::table::tests::what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue
+  test: table::tests::what_an_earlier_master_has_handed_out_in_order_stays_in_its_queue
   edits:
     - file: broker/pop/src/queue.rs
       after: fn keep_order(
@@ -144,7 +144,7 @@
 
 - name: SlaveKeepsConsumersThatItCannotServe
   what: a slave that cannot read a queue does not send its consumers to the master
-  test: consume::pull_decision::tests::only_a_master_that_knows_its_queues_moves_a_consumer_back
+  test: pull::decision::tests::only_a_master_that_knows_its_queues_moves_a_consumer_back
   edits:
     - sound: slave && master_may_have(status)
       faulty: slave && master_may_have(status) && status != GetStatus::OffsetFoundNull
@@ -166,7 +166,7 @@
 
 - name: OldPopsOfRocketmqAreDropped
   what: what a RocketMQ broker has popped before a pause of hours never comes again
-  test: waiting::pop::revive::tests::a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it
+  test: revive::tests::a_checkpoint_from_before_a_long_pause_counts_when_its_timer_brings_it
   edits:
     - sound: wall_ms().saturating_sub(point.pop_time)
       faulty: '0'
@@ -180,7 +180,7 @@
 
 - name: MisdatedTimerKeepsTheLog
   what: a timer that was stored while the clock was far ahead keeps every later file of the log
-  test: waiting::timers::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
+  test: wheel::schedule::tests::a_timer_is_moved_when_its_file_expires_or_when_many_came_after_it_and_it_is_not_new
   edits:
     - sound: stored > now.saturating_add(MISDATED_MS)
       faulty: 'false'
@@ -224,7 +224,7 @@
 
 - name: LateTimersBehindTheHorizonArePassed
   what: a successor skips late timers that did not fit the memory
-  test: waiting::timers::schedule::tests::late_timers_that_do_not_fit_the_memory_are_not_passed_either
+  test: wheel::schedule::tests::late_timers_that_do_not_fit_the_memory_are_not_passed_either
   edits:
     - sound: self.complete_to().is_some_and(|complete| complete < delivered)
       faulty: 'false'
@@ -276,7 +276,7 @@
 
 - name: ExpiredPopsStayInFlight
   what: expired messages in flight use up the limit of all groups
-  test: waiting::pop::table::tests::what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_is_deleted
+  test: table::tests::what_is_never_due_stops_other_groups_only_until_it_has_expired_or_its_group_is_deleted
   edits:
     - sound: 'entry.queue.committed() >= first'
       faulty: 'true'
@@ -290,14 +290,14 @@
 
 - name: EarlyAcknowledgementsGrowWithoutBound
   what: a consumer fills the memory with acknowledgements of an earlier master
-  test: waiting::pop::table::tests::what_is_acknowledged_before_it_is_handed_out_has_a_limit_for_all_queues
+  test: table::tests::what_is_acknowledged_before_it_is_handed_out_has_a_limit_for_all_queues
   edits:
     - sound: self.done_ahead < MAX_DONE_AHEAD_TOTAL.get()
       faulty: 'true'
 
 - name: BusyJavaMastersPopsAreDropped
   what: the newest messages in flight of a busy RocketMQ master never come again
-  test: waiting::pop::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
+  test: revive::checkpoints::tests::a_queue_with_too_many_records_is_popped_again
   edits:
     - sound: self.dropped_from.get(&id.queue).is_none_or(|from| id.start_offset < *from)
       faulty: 'false'
@@ -355,14 +355,14 @@
 
 - name: LitePopsTakeAllMemory
   what: waiting pops of many lite topics take gigabytes
-  test: waiting::pop::waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
+  test: waiting_pops::tests::pops_of_many_lite_topics_share_a_limit_that_spares_the_others
   edits:
     - sound: 'retry_topics.len() > FEW_TOPICS'
       faulty: 'false'
 
 - name: CopiesDisplaceRecalls
   what: after a million moved timers a recalled one is delivered
-  test: waiting::timers::schedule::ended::tests::copies_leave_room_for_recalls
+  test: wheel::schedule::ended::tests::copies_leave_room_for_recalls
   edits:
     - file: broker/timers/src/wheel/schedule/ended.rs
       sound: 'self.has_room()'
@@ -384,7 +384,7 @@
 
 - name: RewrittenCheckPointIsDropped
   what: a popped message that a RocketMQ master could not copy to the retry topic never comes again
-  test: waiting::pop::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
+  test: revive::checkpoints::tests::a_checkpoint_that_was_written_again_outlives_the_first_one
   edits:
     - sound: finished.contains(&check_point.0)
       faulty: finished.iter().any(|done| done.0 == check_point.0.0)
@@ -398,7 +398,7 @@
 
 - name: TimersWithOtherPropertiesAreOne
   what: moved timers with one id and different user properties are delivered once
-  test: waiting::timers::schedule::ended::tests::a_copy_replaces_its_own_timer_only
+  test: wheel::schedule::ended::tests::a_copy_replaces_its_own_timer_only
   edits:
     - sound: '!is_added(name)'
       faulty: 'is_added(name) && name.is_empty()'
@@ -427,7 +427,7 @@
 
 - name: ChecksOverflowProducer
   what: a producer drops checks, and their transactions are never decided
-  test: waiting::transactions::check_window::tests::a_producer_gets_more_checks_after_an_answer_or_after_a_while
+  test: check_window::tests::a_producer_gets_more_checks_after_a_response_or_after_a_while
   edits:
     - sound: 'checks.len() < WINDOW.get()'
       faulty: 'true'
@@ -443,7 +443,7 @@
 
 - name: CutDeliveryEndsTimer
   what: a master that is elected again skips a timer whose delivery it has cut
-  test: waiting::timers::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
+  test: wheel::schedule::tests::a_new_mastership_keeps_recalls_and_trusts_no_earlier_delivery
   edits:
     - sound: 'std::mem::take(&mut self.ended).only_recalls()'
       faulty: 'std::mem::take(&mut self.ended)'
@@ -471,7 +471,7 @@
 
 - name: RereadHidesNewTimers
   what: new timers and recalls are not seen while more than a million timers are read again
-  test: waiting::timers::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
+  test: wheel::schedule::tests::new_timers_and_recalls_do_not_wait_while_the_queue_is_read_again
   edits:
     - file: broker/timers/src/wheel/schedule.rs
       after: fn next(&self
