@@ -385,11 +385,26 @@ fn restored_from(folder: &Path) -> Group {
     group
 }
 
+/// Brokers that know the archive begin no new log, whatever the restored one does.
+fn hide_archive_from_empty_brokers(group: &Group) {
+    [0, 2].into_iter().for_each(|it| group.cluster.brokers[it].set_keys(&["tieredStorageLevel=DISABLE"]));
+}
+
 #[test]
 fn a_lost_group_comes_back_from_its_archive() {
+    comes_back_from_its_archive(|_| {});
+}
+
+#[test]
+fn a_lost_group_comes_back_also_if_only_the_restored_broker_knows_the_archive() {
+    comes_back_from_its_archive(hide_archive_from_empty_brokers);
+}
+
+fn comes_back_from_its_archive(prepare: fn(&Group)) {
     let folder = tempfile::tempdir().expect("temporary folder");
     let (history, _) = fill_archive(folder.path());
     let mut group = restored_from(folder.path());
+    prepare(&group);
     group.cluster.brokers[RESTORED].interpose();
     group.cluster.brokers[RESTORED].start();
     // So the empty brokers get their ids sooner.
@@ -407,6 +422,7 @@ fn a_restored_broker_keeps_its_log_if_the_others_have_begun_a_new_one() {
     let (_, restored_end) = fill_archive(folder.path());
     let new_logs = ["empty", "longer", "empty, in a later epoch"];
     for (new_log, mut group) in new_logs.map(|new_log| (new_log, restored_from(folder.path()))) {
+        hide_archive_from_empty_brokers(&group);
         [0, 2].into_iter().for_each(|it| group.cluster.brokers[it].launch());
         let two = wait_for("two brokers are in sync", TIMEOUT, || group.replicas().filter(|it| it.in_sync.len() == 2));
         if new_log == "longer" {

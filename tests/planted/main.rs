@@ -141,7 +141,7 @@ impl FaultyWorkspace {
 
     /// Whether the test passes with this bug switched on, or with none.
     fn passes(&self, test: &str, bug: Option<&str>) -> bool {
-        let (program, package) = self.programs.get(test).unwrap_or_else(|| panic!("no test is called {test}"));
+        let (program, package) = &self.programs[test];
         let mut command = Command::new(program);
         command.args([test, "--exact"]).current_dir(package).env(SWITCH, bug.unwrap_or_default());
         let run = command.env("CARGO_MANIFEST_DIR", package).output().expect("a test program starts");
@@ -167,6 +167,8 @@ fn a_test_notices_every_bug() {
         all.iter().filter(|bug| only.is_empty() || only.split(',').any(|it| it == bug.name)).collect();
     assert!(!wanted.is_empty(), "BUG={only}: no bug in tests/planted/bugs has such a name");
     let copy = FaultyWorkspace::build(&all);
+    let unknown = Vec::from_iter(wanted.iter().map(|bug| &bug.test).filter(|it| !copy.programs.contains_key(*it)));
+    assert!(unknown.is_empty(), "tests/planted/bugs names tests that do not exist: {unknown:#?}");
     let (left, missed) = (Mutex::new(wanted.iter()), Mutex::new(Vec::new()));
     let next = || left.lock().expect("no thread has panicked").next();
     let try_bugs = || {

@@ -388,7 +388,7 @@
 
 - name: EmptyBrokerLeadsRestoredGroup
   what: the empty brokers of a DLedger group elect a master while the restored one applies for its id
-  test: dledger_groups::a_lost_group_comes_back_from_its_archive
+  test: dledger_groups::a_lost_group_comes_back_also_if_only_the_restored_broker_knows_the_archive
   edits:
     - after: async fn next_id(
       sound: '*it > Epoch::ZERO'

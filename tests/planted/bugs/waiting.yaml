@@ -329,7 +329,7 @@
   test: sets::a_stopped_group_is_owed_the_messages_of_a_further_set
   edits:
     - file: broker/groups/src/owed.rs
-      sound: reads_elsewhere_since(replica, settings, group, topic)
+      sound: settings.declaration.group(group)?.reads_elsewhere_since(&replica.config.broker_name, topic)
       faulty: 'None::<i64>'
 
 - name: TimersWithOneKeyCountAsOne
@@ -502,7 +502,7 @@
 
 - name: GroupGetsForeignRetries
   what: a group gets the retries of another one whose retry topic has the same name
-  test: remoting::tests::retry_topics::groups_whose_retry_topics_have_one_name_get_only_their_own_retries
+  test: remoting::tests::retry_topics::a_retry_topic_that_an_older_release_has_shared_gives_each_group_its_own
   edits:
     - sound: 'owner != group'
       faulty: 'false'
