@@ -3,7 +3,7 @@
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node};
 use baton_tests::queries::Replicas;
 use baton_tests::recovery::Rest;
-use baton_tests::{Cluster, ClusterSpec, Load, SECOND, TIMEOUT, holds_within, queries, wait_for, wait_until, wire};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, holds_within, queries, wait_for, wait_until, wire};
 use proto::code::{request, response};
 use proto::remoting::Frame;
 use std::time::{Duration, Instant};
@@ -207,8 +207,6 @@ fn a_slave_does_not_follow_an_empty_master_from_other_controllers() {
     cluster.controllers.iter_mut().for_each(|it| it.pause());
     cluster.brokers[master].resume();
     cluster.brokers[master].process().wait_for_output("wants an earlier process at this address", TIMEOUT);
-    let has_empty_tables = || !queries::knows_topic(&cluster.brokers[1 - master].address, "orders");
-    assert!(!holds_within(2 * SECOND, has_empty_tables), "the slave has lost its topic");
     cluster.controllers.iter_mut().for_each(|it| it.resume());
     cluster.brokers[master].process().wait_for_output("the controllers refuse this replica", TIMEOUT);
     mount(&mut cluster.brokers[master]);

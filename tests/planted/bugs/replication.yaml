@@ -363,7 +363,7 @@
 
 - name: SlaveCopiesTablesOfAnyProcess
   what: a slave takes the tables of an empty master from other controllers (S13)
-  test: lost_metadata::a_slave_does_not_follow_an_empty_master_from_other_controllers
+  test: remoting::tests::settings::a_slave_gets_no_tables_from_another_process_at_its_masters_address
   edits:
     - after: 'if let Some(boot_id) ='
       sound: '&master.boot_id'

@@ -578,3 +578,13 @@ async fn a_topic_made_anew_is_read_from_its_first_message_by_old_and_new_consume
     assert_eq!(answer.header::<OffsetResponse>().map(|it| it.offset), Ok(2), "a new group");
     broker.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slave_gets_no_tables_from_another_process_at_its_masters_address() {
+    let broker = Fixture::start().await;
+    let elected = ha::MasterAddress { boot_id: Some("another".into()), ..broker.as_master() };
+    let request = SyncRequest { broker_id: BrokerId(2), ..Default::default() };
+    let refusal = ask_master(&broker.client, &elected, "broker-a", request).await.expect_err("a refusal").to_string();
+    assert!(refusal.contains("elected another process"), "{refusal}");
+    broker.stop().await;
+}
