@@ -1,6 +1,7 @@
 //! Decides which slaves are slow, by their late acknowledgements of the last ten seconds. Pure.
 //!
-//! A slave is slow only in comparison with another one. So none is if the load is high, or if all disks are alike.
+//! A slave is slow only in comparison with another one, over the same seconds. So none is if the load is high, or if
+//! all disks are alike.
 
 use proto::{BrokerId, Millis};
 use std::collections::{BTreeMap, VecDeque};
@@ -16,7 +17,7 @@ struct Threshold {
     /// Or, where sends are rare, acknowledgements of so many seconds were late, and this share of all.
     late_seconds: u64,
     late_percent: u64,
-    /// And it has kept them waiting so many times as long as the best other slave.
+    /// And it has kept them waiting so many times as long as another slave.
     factor: u64,
 }
 
@@ -29,6 +30,8 @@ pub(super) struct SlowSlaves(BTreeMap<BrokerId, Record>);
 
 #[derive(Debug, Default)]
 struct Record {
+    /// The first second that is whole. Beside a newcomer's empty past, any other slave would look slow.
+    first_second: u64,
     /// By the second on the monotonic clock, the oldest first.
     seconds: VecDeque<(u64, Tally)>,
     is_slow: bool,
@@ -44,10 +47,10 @@ struct Tally {
 
 impl SlowSlaves {
     /// Compares these slaves from now on, and forgets all others.
-    pub(super) fn compare(&mut self, ids: &[BrokerId]) {
+    pub(super) fn compare(&mut self, now: Millis, ids: &[BrokerId]) {
         self.0.retain(|id, _| ids.contains(id));
         for id in ids {
-            self.0.entry(*id).or_default();
+            self.0.entry(*id).or_insert_with(|| Record { first_second: now.div_ceil(1_000), ..Record::default() });
         }
     }
 
@@ -64,15 +67,14 @@ impl SlowSlaves {
     }
 
     pub(super) fn review(&mut self, now: Millis) {
-        let tallies: Vec<_> = self.0.iter_mut().map(|(id, record)| (*id, record.tally(now))).collect();
-        for ((id, own), record) in tallies.iter().zip(self.0.values_mut()) {
-            let best_other = tallies.iter().filter(|other| other.0 != *id).map(|other| other.1.waited_ms).min();
-            let threshold = if record.is_slow { STAYS_SLOW } else { BECOMES_SLOW };
-            let is_slow = threshold.is_reached(own, best_other.unwrap_or(0));
-            if record.is_slow && !is_slow {
-                // If another slave has become slower still, this one's past must not excuse it.
-                record.seconds.clear();
-            }
+        for record in self.0.values_mut() {
+            record.seconds.retain(|(second, _)| second + WINDOW_SECONDS >= now / 1_000);
+        }
+        let is_slow = |(id, own): (&BrokerId, &Record)| {
+            self.0.iter().any(|(other_id, other)| other_id != id && own.is_slow_beside(other))
+        };
+        let verdicts: Vec<bool> = self.0.iter().map(is_slow).collect();
+        for (record, is_slow) in self.0.values_mut().zip(verdicts) {
             record.is_slow = is_slow;
         }
     }
@@ -83,9 +85,15 @@ impl SlowSlaves {
 }
 
 impl Record {
-    fn tally(&mut self, now: Millis) -> Tally {
-        self.seconds.retain(|(second, _)| second + WINDOW_SECONDS >= now / 1_000);
-        self.seconds.iter().fold(Tally::default(), |sum, (_, more)| Tally {
+    fn is_slow_beside(&self, other: &Record) -> bool {
+        let first_second = self.first_second.max(other.first_second);
+        let threshold = if self.is_slow { STAYS_SLOW } else { BECOMES_SLOW };
+        threshold.is_reached(&self.tally(first_second), other.tally(first_second).waited_ms)
+    }
+
+    fn tally(&self, first_second: u64) -> Tally {
+        let seconds = self.seconds.iter().filter(|(second, _)| *second >= first_second);
+        seconds.fold(Tally::default(), |sum, (_, more)| Tally {
             acks: sum.acks + more.acks,
             late: sum.late + more.late,
             late_seconds: sum.late_seconds + more.late_seconds,
@@ -95,9 +103,9 @@ impl Record {
 }
 
 impl Threshold {
-    fn is_reached(&self, own: &Tally, best_other_ms: Millis) -> bool {
+    fn is_reached(&self, own: &Tally, other_ms: Millis) -> bool {
         let is_mostly_late = own.late_seconds >= self.late_seconds && 100 * own.late >= self.late_percent * own.acks;
-        (own.waited_ms >= self.waited_ms || is_mostly_late) && own.waited_ms >= self.factor * best_other_ms
+        (own.waited_ms >= self.waited_ms || is_mostly_late) && own.waited_ms >= self.factor * other_ms
     }
 }
 
@@ -111,7 +119,7 @@ mod tests {
     /// slow, with its time.
     fn changes(interval: Millis, lags: impl Fn(Millis) -> [Millis; 2]) -> Vec<(Millis, [bool; 2])> {
         let mut slaves = SlowSlaves::default();
-        slaves.compare(&SLAVES);
+        slaves.compare(0, &SLAVES);
         let mut changes = vec![(0, [false; 2])];
         for now in (1..=40_000 / interval).map(|step| step * interval) {
             for (id, lag) in SLAVES.into_iter().zip(lags(now)) {
@@ -153,6 +161,29 @@ mod tests {
     #[test]
     fn a_slow_slave_changes_places_with_one_that_becomes_slower_still() {
         let changes = changes(100, |now| if now < 20_000 { [0, 100] } else { [100, 0] });
-        assert_eq!(changes, [(600, [false, true]), (23_500, [false, false]), (23_600, [true, false])]);
+        assert_eq!(changes, [(600, [false, true]), (23_500, [false, false]), (28_000, [true, false])]);
+    }
+
+    #[test]
+    fn slaves_that_are_often_late_alike_do_not_change_places_after_one_was_slow() {
+        let lags = |now| match now % 100 {
+            _ if now < 2_000 => [0, 50],
+            0 => [50, 0],
+            _ => [0, 50],
+        };
+        let slow: Vec<_> = changes(50, lags).into_iter().map(|(_, slow)| slow).collect();
+        assert_eq!(slow, [[false, true], [false, false]]);
+    }
+
+    #[test]
+    fn a_newcomer_makes_no_slave_slow_that_is_late_as_often() {
+        let mut slaves = SlowSlaves::default();
+        for step in 1..=600 {
+            let (now, ids) = (step * 50, if step < 300 { &[2, 3][..] } else { &[2, 3, 4] });
+            slaves.compare(now, &Vec::from_iter(ids.iter().copied().map(BrokerId)));
+            slaves.on_ack(now, BrokerId(ids[step as usize % ids.len()]), Some(50));
+            slaves.review(now);
+            assert!(ids.iter().all(|id| !slaves.is_slow(BrokerId(*id))), "at {now} ms: {slaves:?}");
+        }
     }
 }

@@ -66,7 +66,7 @@ impl Master {
         // A slave that has yet to join is late because it catches up.
         let compared: Vec<BrokerId> = set.members.union(&set.spares).copied().filter(is_batons).collect();
         let available = set.spares.iter().filter(|id| self.may_join_soon(now, **id)).count();
-        self.spares.slow.compare(&compared);
+        self.spares.slow.compare(now, &compared);
         self.spares.slow.review(now);
         let unneeded = self.unneeded(now, &compared);
         if (&unneeded, available) != (&self.spares.unneeded, self.spares.available) {
