@@ -3,11 +3,12 @@
 
 use super::cluster::Target;
 use super::deliveries::Held;
-use super::operation::Operation;
+use super::operation::{Operation, Settlement};
 use super::renewal;
 use super::session::Session;
 use super::status::internal;
-use pop::{Polled, PopRequest};
+use node::task::join_all;
+use pop::{Polled, PopRequest, TimeChange};
 use proto::grpc::Receipt;
 use proto::grpc::outgoing::{Delivery, Popped};
 use proto::grpc::v2::Status;
@@ -74,6 +75,18 @@ impl Batch {
             records: messages,
         }
         .deliveries()
+    }
+
+    /// Begins the invisible time anew. Fails if another consumer may have one of the messages by now.
+    pub async fn renew(&self, invisible_ms: i64) -> Result<(), Status> {
+        let Source { session, group, topic, .. } = &*self.source;
+        let renewal = Settlement::Renew(TimeChange { invisible_ms, is_suspended: false, needs_issuer: false });
+        let deliveries = self.deliveries();
+        let renewals = deliveries.iter().map(|delivery| session.settle(group, topic, &delivery.receipt, renewal));
+        match join_all(renewals).await.into_iter().find_map(Result::err) {
+            Some(refusal) => Err(internal(format!("messages came too late, receive again: {}", refusal.message))),
+            None => Ok(()),
+        }
     }
 
     /// The client may get these messages from now on.

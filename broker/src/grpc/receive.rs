@@ -41,6 +41,8 @@ const LONGEST_POP: Duration = Duration::from_secs(3);
 const LONGEST_TURN: Duration = Duration::from_millis(250);
 /// No pop begins with less time than this.
 const SHORTEST_POP: Duration = Duration::from_millis(100);
+/// Messages whose pop ends so much later than it should have lost too much of their invisible time.
+const MAX_POP_DELAY: Duration = Duration::from_secs(1);
 /// The wait ends so much before the deadline. Messages that come too late for their client stay invisible.
 const MARGIN: Duration = Duration::from_millis(500);
 /// Time between two pops. A replica whose role is changing answers at once.
@@ -248,14 +250,19 @@ impl Receive<'_> {
             is_repeat: self.is_repeat,
             drops_exhausted: false,
         };
-        let overdue_at = Instant::now() + Duration::from_millis(poll_time as u64) + SHORTEST_POP;
+        let due_at = Instant::now() + Duration::from_millis(poll_time as u64);
         let batch = source.pop(pop).await;
+        let delay = due_at.elapsed();
         // This process may have stood still. If the client has given up meanwhile, its call ends here, and the messages
         // are given back. Its next receive would otherwise look like a confirmation.
-        if Instant::now() > overdue_at {
+        if delay > SHORTEST_POP {
             tokio::time::sleep(PAUSE).await;
         }
-        batch
+        let batch = batch?;
+        if delay > MAX_POP_DELAY {
+            Box::pin(batch.renew(self.invisible_time)).await?;
+        }
+        Ok(batch)
     }
 
     /// The SDKs neither compare tags, which the queues know only by their hashes, nor count attempts. So such messages

@@ -118,3 +118,13 @@ fn a_replica_that_has_stood_still_does_not_renew_what_its_client_has_given_up() 
     let violation = play(&schedule.parse().expect("a schedule"), None, TraceMode::Nothing).violation;
     assert!(violation.is_none(), "{violation:?}");
 }
+
+/// The answer to a pop waits for six seconds in the paused replica's socket.
+#[test]
+fn a_replica_that_has_stood_still_delivers_with_the_whole_invisible_time() {
+    let schedule = "fifo; network 37; calm at 90000 ms; 15997 ms: switch a; 26861 ms: kill b.slave for 50 ms; \
+                    32568 ms: kill a.master for 1000 ms; 37687 ms: kill b for 1000 ms; 40642 ms: switch b; \
+                    55097 ms: kill a.slave for 50 ms; 65345 ms: pause b.master for 8000 ms";
+    let violation = play(&schedule.parse().expect("a schedule"), None, TraceMode::Nothing).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}
