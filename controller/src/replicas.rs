@@ -37,14 +37,14 @@ pub use command::{
 };
 pub use declaration::Declaration;
 pub use elect::{Choice, Election};
-pub use event_log::{Operation, PromotionTimes, RoleChange};
+pub use event_log::{Operation, PromotionTimes, ReportSlowness, RoleChange};
 pub use impairment::{Impairment, Impairments};
 pub use log_comparison::LogComparison;
 pub use lost_metadata::newest_epoch;
 pub use outcome::{ElectFailure, Outcome, Refusal, SetSummary};
 pub use planned::{NoSuccessor, Successor};
 
-use event_log::EventKind;
+use event_log::{EventKind, EventLog};
 use lost_metadata::{Erased, LOST_EPOCHS};
 use proto::release::{FormatVersion, LOWEST_VERSION};
 use proto::{BrokerId, Epoch};
@@ -136,15 +136,20 @@ impl Replicas {
                 }
                 Outcome::Unchanged
             }
-            RaftCommand::Promoted(it) => {
-                let set = self.sets.get_mut(&it.broker_set);
-                let Some(set) = set.and_then(|set| set.events.promoted(&it).then_some(set)) else {
-                    return Ok(Outcome::Unchanged);
-                };
-                set.revision = index;
-                Outcome::Changed
+            RaftCommand::Promoted(it) => self.amend_events(index, &it.broker_set, |events| events.promoted(&it)),
+            RaftCommand::ReportSlowness(it) => {
+                self.amend_events(index, &it.broker_set, |events| events.explain_spare(&it))
             }
         })
+    }
+
+    /// `amend` returns whether it has changed an event.
+    fn amend_events(&mut self, index: u64, broker_set: &str, amend: impl FnOnce(&mut EventLog) -> bool) -> Outcome {
+        let Some(set) = self.sets.get_mut(broker_set).and_then(|set| amend(&mut set.events).then_some(set)) else {
+            return Outcome::Unchanged;
+        };
+        set.revision = index;
+        Outcome::Changed
     }
 
     fn registered(&mut self, broker_set: &str) -> Result<&mut BrokerSet, Refusal> {

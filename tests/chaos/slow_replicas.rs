@@ -55,7 +55,7 @@ fn a_slow_slave_is_a_spare_and_joins_when_another_replica_dies() {
     // Under a new master it writes all its tables before it joins, which has to fit into the time of a send.
     cluster.brokers[2].interposed().set_disk(Disk::Slow(Duration::from_millis(30)));
     wait_members(&cluster, &[0, 1]);
-    wait_told(&cluster, "history", "goes on copying as a spare");
+    wait_told(&cluster, "history", "ms for its disk), and goes on copying as a spare");
     let blames_disk = |said: String| said.contains("it is a spare") && said.contains("ms for its disk");
     wait_until("the doctor blames its disk", TIMEOUT, || cluster.mqadmin_line("doctor").is_err_and(blames_disk));
     let page = http::get(&cluster.controllers[0].address, "/metrics").expect("a page").1;

@@ -11,11 +11,12 @@ use crate::liveness::{Heartbeat, Input, ReplicaStatus, Settings};
 use crate::metrics::Metrics;
 use crate::monitor::{Monitor, MonitorEnvironment, ReportOutcome};
 use crate::raft::{Raft, RaftEvent};
-use crate::replicas::{BrokerSet, PromotionTimes, RaftCommand, RoleChange, UncleanElection};
+use crate::replicas::{BrokerSet, PromotionTimes, RaftCommand, ReportSlowness, RoleChange, UncleanElection};
 use arc_swap::ArcSwap;
 use environment::ProcessEnvironment;
 use node::clock::{monotonic_ms, wall_ms};
 use node::remoting::Client;
+use proto::body::Slowness;
 use proto::header::BrokerHeartbeatResponse;
 use proto::{BrokerId, Epoch, Millis};
 use std::collections::BTreeMap;
@@ -240,6 +241,7 @@ impl Task {
         match message {
             Message::Heartbeat(it, asker) => {
                 self.promoted(&it);
+                self.record_slowness(&it);
                 let answer = self.step(Input::Heartbeat(it));
                 // The broker may have closed the connection meanwhile.
                 asker.zip(answer).map(|(asker, answer)| asker.send(answer));
@@ -287,6 +289,19 @@ impl Task {
             if change.from.is_some() && change.to.is_some() {
                 self.unheard.insert(broker_set.clone(), (epoch, monotonic_ms()));
             }
+        }
+    }
+
+    /// Tells the history what is slow about a spare, once its disk or its distance explains that.
+    fn record_slowness(&mut self, heartbeat: &Heartbeat) {
+        let (id, slowness) = (heartbeat.id, heartbeat.latencies.slowness());
+        let lacks_it = |set: &BrokerSet| set.spares.contains(&id) && set.events.unexplained_spare(id).is_some();
+        if slowness != Slowness::Other
+            && self.table.monitor.liveness.view(&heartbeat.broker_set).is_some_and(|set| lacks_it(set))
+            && self.env.raft.is_leading()
+        {
+            let report = ReportSlowness { broker_set: heartbeat.broker_set.clone(), id, slowness };
+            self.env.propose(RaftCommand::ReportSlowness(report), ReportOutcome::No);
         }
     }
 

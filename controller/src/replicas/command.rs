@@ -2,7 +2,7 @@
 
 use super::candidate::{Candidate, ElectMode, UncleanElection};
 use super::cause::Cause;
-use super::event_log::{Operation, PromotionTimes};
+use super::event_log::{Operation, PromotionTimes, ReportSlowness};
 use proto::body::OpaqueEntry;
 use proto::release::FormatVersion;
 use proto::{BrokerId, Epoch};
@@ -20,6 +20,7 @@ pub enum RaftCommand {
     RemoveDead(RemoveDead),
     Clean(Clean),
     Promoted(PromotionTimes),
+    ReportSlowness(ReportSlowness),
     Drain(Drain),
     Freeze(Freeze),
     Pause(Pause),
@@ -288,6 +289,7 @@ impl RaftCommand {
             RaftCommand::RecordRefusal(it) => &it.broker_set,
             RaftCommand::Retire(it) => &it.broker_set,
             RaftCommand::Promoted(it) => &it.broker_set,
+            RaftCommand::ReportSlowness(it) => &it.broker_set,
             RaftCommand::Barrier { broker_set, .. } => broker_set,
             RaftCommand::Declare(_) | RaftCommand::RaiseVersion { .. } => "",
         }

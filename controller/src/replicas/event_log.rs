@@ -7,6 +7,7 @@
 
 use super::candidate::{CandidateReport, Eligibility};
 use super::cause::Cause;
+use proto::body::Slowness;
 use proto::{BrokerId, Epoch};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
@@ -125,6 +126,8 @@ pub enum SetChangeCause {
     /// The master has made a slow member a spare. Since format 6.
     Slow {
         id: BrokerId,
+        /// Filled in later, because the spare takes some seconds to measure it.
+        slowness: Option<Slowness>,
     },
     /// The controller removed members that are proven dead (S6).
     ProofOfDeath,
@@ -166,6 +169,14 @@ pub struct PromotionTimes {
     pub epoch: Epoch,
     pub committed_ms: i64,
     pub promoted_ms: i64,
+}
+
+/// What a spare has found slow about itself. Since format 6.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportSlowness {
+    pub broker_set: String,
+    pub id: BrokerId,
+    pub slowness: Slowness,
 }
 
 impl EventKind {
@@ -248,6 +259,25 @@ impl EventLog {
             return true;
         }
         false
+    }
+
+    /// Where this replica has last become a spare, unless that event says already what was slow.
+    pub(crate) fn unexplained_spare(&self, replica: BrokerId) -> Option<usize> {
+        let (position, slowness) = self.events.iter().enumerate().rev().find_map(|(at, event)| match event.what {
+            EventKind::SyncStateSet { trigger: SetChangeCause::Slow { id, slowness }, .. } if id == replica => {
+                Some((at, slowness))
+            }
+            _ => None,
+        })?;
+        slowness.is_none().then_some(position)
+    }
+
+    /// False if no event lacks what the report says.
+    pub(super) fn explain_spare(&mut self, report: &ReportSlowness) -> bool {
+        let event = self.unexplained_spare(report.id).map(|at| &mut Arc::make_mut(&mut self.events[at]).what);
+        let Some(EventKind::SyncStateSet { trigger, .. }) = event else { return false };
+        *trigger = SetChangeCause::Slow { id: report.id, slowness: Some(report.slowness) };
+        true
     }
 
     /// Fills in the later phases of a role change. False if it is not recorded any more, or has them already.

@@ -334,7 +334,10 @@ fn cause_text(cause: &Cause, from: Option<BrokerId>) -> String {
 fn trigger_text(trigger: SetChangeCause) -> String {
     match trigger {
         SetChangeCause::Master { id } => format!("master {id} asked"),
-        SetChangeCause::Slow { id } => format!("broker {id} kept sends waiting, and goes on copying as a spare"),
+        SetChangeCause::Slow { id, slowness } => {
+            let why = slowness.map_or_default(|slowness| format!(" ({slowness})"));
+            format!("broker {id} was slow{why}, and goes on copying as a spare")
+        }
         SetChangeCause::ProofOfDeath => "the removed replica's process has ended".to_owned(),
         SetChangeCause::UncleanRestart { id } => {
             format!("broker {id} restarted and may have lost bytes it had acknowledged")

@@ -32,7 +32,9 @@ impl Request {
             }
             RaftCommand::Elect(it) => (Operation::Election, it.broker_id, SetChangeCause::Election, it.at_ms),
             RaftCommand::AlterSyncStateSet(it) => match it.spare {
-                Some(id) => (Operation::SyncStateSet, Some(it.master), SetChangeCause::Slow { id }, it.at_ms),
+                Some(id) => {
+                    (Operation::SyncStateSet, Some(it.master), SetChangeCause::Slow { id, slowness: None }, it.at_ms)
+                }
                 None => of_master(it.master, it.at_ms),
             },
             RaftCommand::Fence(it) => of_master(it.master, it.at_ms),
@@ -45,7 +47,10 @@ impl Request {
             RaftCommand::ReportEpoch(it) => other(it.at_ms),
             RaftCommand::RecordRefusal(it) => (it.operation, None, SetChangeCause::Other, it.at_ms),
             RaftCommand::Promoted(it) => other(it.promoted_ms),
-            RaftCommand::Declare(_) | RaftCommand::Barrier { .. } | RaftCommand::RaiseVersion { .. } => other(0),
+            RaftCommand::ReportSlowness(_)
+            | RaftCommand::Declare(_)
+            | RaftCommand::Barrier { .. }
+            | RaftCommand::RaiseVersion { .. } => other(0),
         };
         Request { operation, by, trigger, at_ms }
     }
