@@ -26,7 +26,8 @@ use crate::server::{EVENT_QUEUE, Server};
 use crate::shared::Shared;
 use crate::slave_access::KnownReplicas;
 use crate::{
-    Ack, Acknowledgement, EpochSpan, FixedRole, HaConfig, HaError, HaStatus, Refusal, Role, RoleState, WritePermit,
+    Ack, Acknowledgement, EpochSpan, FixedRole, HaConfig, HaError, HaStatus, Refusal, Role, RoleState, TooFewInSync,
+    WritePermit,
 };
 use node::clock::monotonic_ms;
 use node::listener::BindError;
@@ -299,6 +300,11 @@ impl Replication {
     /// Admits a write if this replica is the master and its set has its minimum of members.
     pub fn admit(&self) -> Result<WritePermit, Refusal> {
         self.shared.published.admit()
+    }
+
+    /// Fails while this master's set is below its minimum, even if a spare may join soon.
+    pub fn check_minimum(&self) -> Result<(), TooFewInSync> {
+        self.shared.published.check_minimum()
     }
 
     pub fn gate(&self) -> crate::Gate {

@@ -3,7 +3,7 @@
 use crate::writer::Flushed;
 use crate::{LogOffset, Mastership};
 use config::error::OperationError;
-use ha::{Ack, Refusal, WritePermit};
+use ha::{Ack, WritePermit};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -63,9 +63,9 @@ impl Confirmation {
             let copied = match acknowledged.await {
                 Ack::Acknowledged => Durability::Confirmed,
                 // Java's client returns a timeout to its caller like a success, and throws only at a refusal.
-                Ack::Timeout => match mastership.writer.admit() {
-                    Err(Refusal::TooFewInSync(why)) => return Ok(Durability::TooFewCopies(why)),
-                    _ => Durability::CopyTimeout,
+                Ack::Timeout => match mastership.writer.replication.check_minimum() {
+                    Err(why) => return Ok(Durability::TooFewCopies(why)),
+                    Ok(()) => Durability::CopyTimeout,
                 },
                 Ack::SlaveNotAvailable => Durability::NoSlave,
                 // The flush does not matter then, because what this disk has may still be truncated.

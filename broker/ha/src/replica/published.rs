@@ -6,7 +6,7 @@ use crate::replica::master::Neighbourhood;
 use crate::replica::maximal_set::{MaximalSet, SetSize};
 use crate::replica::metadata_reports::MetadataReports;
 use crate::replica::slave_probes::SlaveProbes;
-use crate::{Refusal, RoleState, WritePermit};
+use crate::{Refusal, RoleState, TooFewInSync, WritePermit};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use proto::{BrokerId, Epoch, Millis};
@@ -142,6 +142,11 @@ impl Published {
         }
     }
 
+    /// Fails while this master's set is below its minimum, even if a spare may join soon.
+    pub(crate) fn check_minimum(&self) -> Result<(), TooFewInSync> {
+        if let WriteGate::Open { in_sync, .. } = &**self.gate.load() { in_sync.check() } else { Ok(()) }
+    }
+
     /// How many members the committed set has. 0 while no writes are admitted.
     pub(crate) fn in_sync_count(&self) -> usize {
         if let WriteGate::Open { in_sync, .. } = &**self.gate.load() { in_sync.members } else { 0 }
@@ -219,5 +224,18 @@ impl Heartbeats {
 
     pub(crate) fn return_to_elections(&self) {
         self.cannot_lead.store(false, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spare_lets_a_write_begin_but_does_not_count_as_its_copy() {
+        let published = Published::default();
+        published.open_gate(1, SetSize { members: 1, minimum: 2, spares: 1 });
+        assert!(published.admit().is_ok());
+        assert!(matches!(published.check_minimum(), Err(TooFewInSync { have: 1, want: 2 })));
     }
 }
