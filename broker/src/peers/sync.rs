@@ -357,7 +357,9 @@ async fn apply(
 ) -> Result<Vec<String>, SyncError> {
     let topics_changed = settings.as_ref().is_some_and(|settings| settings.changes_topics());
     let is_reset = updates.iter().any(|update| update.has_reset());
-    let only_syncs_journal = settings.is_none() && updates.iter().all(|update| !update.is_snapshot());
+    // An empty answer syncs nothing, and would make an idle slave's disk look faster than the master's.
+    let only_syncs_journal =
+        settings.is_none() && !updates.is_empty() && updates.iter().all(|update| !update.is_snapshot());
     let began = node::clock::monotonic_ms();
     let removed_topics = broker.catalog.apply(epoch, settings, updates).await?;
     if only_syncs_journal {
