@@ -672,12 +672,12 @@ impl Master {
         is_batons && (lacks_settings || self.stalled.contains_key(&id))
     }
 
-    /// Whether enough members stay if those that lack metadata leave. Otherwise their removal would help no change of
-    /// topics, and would stop all messages.
+    /// Whether enough members and spares stay if those that lack metadata leave. Otherwise their removal would help no
+    /// change of topics, and would stop all messages.
     fn enough_stay(&self, now: Millis) -> bool {
         let stays = |id: &&BrokerId| !self.is_lost(now, **id) && !self.lacks_metadata(now, **id);
         let needed = self.config.acknowledgement.smallest_set(self.minimum());
-        self.in_sync.committed().iter().filter(stays).count() >= needed
+        self.in_sync.committed().iter().filter(stays).count() + self.spares.available >= needed
     }
 
     /// Whether a member is disconnected or does not keep up with the log.
