@@ -34,7 +34,18 @@ struct Record {
     first_second: u64,
     /// By the second on the monotonic clock, the oldest first.
     seconds: VecDeque<(u64, Tally)>,
-    is_slow: bool,
+    verdict: Verdict,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Verdict {
+    #[default]
+    Fast,
+    Slow,
+    /// It was slow, and has had too little to acknowledge since.
+    Untested,
+    /// It stays slow while the set is idle. Otherwise it would join and leave with each burst of sends.
+    SlowAgain,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,24 +81,40 @@ impl SlowSlaves {
         for record in self.0.values_mut() {
             record.seconds.retain(|(second, _)| second + WINDOW_SECONDS >= now / 1_000);
         }
-        let is_slow = |(id, own): (&BrokerId, &Record)| {
-            self.0.iter().any(|(other_id, other)| other_id != id && own.is_slow_beside(other))
+        let judge = |(id, own): (&BrokerId, &Record)| {
+            own.next_verdict(self.0.iter().any(|(other_id, other)| other_id != id && own.is_slow_beside(other)))
         };
-        let verdicts: Vec<bool> = self.0.iter().map(is_slow).collect();
-        for (record, is_slow) in self.0.values_mut().zip(verdicts) {
-            record.is_slow = is_slow;
+        let verdicts: Vec<Verdict> = self.0.iter().map(judge).collect();
+        for (record, verdict) in self.0.values_mut().zip(verdicts) {
+            record.verdict = verdict;
         }
     }
 
     pub(super) fn is_slow(&self, id: BrokerId) -> bool {
-        self.0.get(&id).is_some_and(|record| record.is_slow)
+        self.0.get(&id).is_some_and(Record::is_slow)
     }
 }
 
 impl Record {
+    fn is_slow(&self) -> bool {
+        matches!(self.verdict, Verdict::Slow | Verdict::SlowAgain)
+    }
+
+    fn next_verdict(&self, is_found_slow: bool) -> Verdict {
+        let Tally { acks, late, .. } = self.tally(0);
+        let is_mostly_timely = 2 * late < acks;
+        match self.verdict {
+            Verdict::Fast | Verdict::Slow if is_found_slow => Verdict::Slow,
+            Verdict::Untested | Verdict::SlowAgain if is_found_slow => Verdict::SlowAgain,
+            _ if is_mostly_timely => Verdict::Fast,
+            Verdict::Slow => Verdict::Untested,
+            unchanged => unchanged,
+        }
+    }
+
     fn is_slow_beside(&self, other: &Record) -> bool {
         let first_second = self.first_second.max(other.first_second);
-        let threshold = if self.is_slow { STAYS_SLOW } else { BECOMES_SLOW };
+        let threshold = if self.is_slow() { STAYS_SLOW } else { BECOMES_SLOW };
         threshold.is_reached(&self.tally(first_second), other.tally(first_second).waited_ms)
     }
 
@@ -173,6 +200,25 @@ mod tests {
         };
         let slow: Vec<_> = changes(50, lags).into_iter().map(|(_, slow)| slow).collect();
         assert_eq!(slow, [[false, true], [false, false]]);
+    }
+
+    #[test]
+    fn a_slave_that_is_slow_in_two_bursts_stays_slow_until_it_is_timely_in_one() {
+        let mut slaves = SlowSlaves::default();
+        slaves.compare(0, &SLAVES);
+        let bursts = (0..).zip([Some(30), Some(30), Some(30), None]);
+        let is_slow_after_each = bursts.map(|(minute, late_by)| {
+            for step in 0..2_000 {
+                let now = minute * 60_000 + step * 30;
+                if step < 100 {
+                    slaves.on_ack(now, SLAVES[0], None);
+                    slaves.on_ack(now, SLAVES[1], late_by);
+                }
+                slaves.review(now);
+            }
+            slaves.is_slow(SLAVES[1])
+        });
+        assert_eq!(Vec::from_iter(is_slow_after_each), [false, true, true, false]);
     }
 
     #[test]
