@@ -677,7 +677,12 @@ impl Master {
     fn enough_stay(&self, now: Millis) -> bool {
         let stays = |id: &&BrokerId| !self.is_lost(now, **id) && !self.lacks_metadata(now, **id);
         let needed = self.config.acknowledgement.smallest_set(self.minimum());
-        self.in_sync.committed().iter().filter(stays).count() + self.spares.available >= needed
+        // A spare that waits for the same settings could not join.
+        let could_join = |id: &&BrokerId| {
+            self.slaves.get(id).is_some_and(|slave| slave.link().is_some()) && !self.metadata_behind.contains_key(id)
+        };
+        let spares = self.in_sync.version().spares.iter().filter(could_join);
+        self.in_sync.committed().iter().chain(spares).filter(stays).count() >= needed
     }
 
     /// Whether a member is disconnected or does not keep up with the log.
