@@ -113,7 +113,7 @@ bench: build
 # Prints Baton's targets as ratios, at its default settings: to the durable limit, and to peers with and without a sync.
 # Needs Linux, Python, Go, Maven, and 32 GB in OUT. It measures ROUNDS of SECONDS, and warms each JVM for at most WARM.
 # ONLY='nats limit' has all rows without the JVMs, and ONLY='shapes kafka rocketmq' adds these. ONLY also takes the groups
-# shapes, proxy, features, consumers, latency and slow, and the scenarios of the report's rows, as in ONLY='4x16 limit'.
+# shapes, proxy, features, consumers, latency, slow and replica, and the scenarios of the rows, as in ONLY='4x16 limit'.
 # The report has all runs in OUT/runs. They are repeated only for another program or other SECONDS, or if you delete them.
 versus: packed-program
 	@python3 -Bu bench/versus/versus.py "$(PACKED)" "$(or $(OUT),$(TARGET)/versus)" --only "$(ONLY)" \
