@@ -1,5 +1,6 @@
 //! Consumers that read each queue from its beginning while the test breaks the cluster. They remember each message,
-//! which must be the one that is stored in the end (S3, S12). No broker may move a consumer to another offset.
+//! which must be the one that is stored in the end (S3, S12). A broker may move a consumer to another offset only after
+//! [`Readers::allow_repeats`].
 
 use crate::History;
 use crate::cluster::BROKER_SET;
@@ -8,8 +9,8 @@ use crate::queries;
 use crate::wire::Connection;
 use crate::{TIMEOUT, holds_within};
 use client::{ConsumerOptions, MessageQueue, PullConsumer, PullOutcome};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -23,17 +24,25 @@ pub struct Seen {
     pub numbers: Vec<u64>,
     /// Answers that no consumer should get.
     pub wrong: Vec<String>,
-    /// The offset to which a broker last sent this reader. The reader stays where it is, and gets the same answer
-    /// again.
-    sent_away_from: Option<usize>,
+    /// Where the reader pulls next.
+    offset: usize,
 }
 
-type Read = fn(&str, &str, i32, &AtomicBool, &AtomicUsize) -> Seen;
+/// What a reader shares with the test.
+#[derive(Default)]
+struct Progress {
+    /// How many different messages the reader has received.
+    count: AtomicUsize,
+    /// The lowest offset to which a broker may move the reader back.
+    repeats_from: OnceLock<usize>,
+}
+
+type Read = fn(&str, &str, i32, &AtomicBool, &Progress) -> Seen;
 
 /// One reader for each queue of a topic. Producer `i` sends to queue `i`.
 pub struct Readers {
     history: Arc<History>,
-    count: Vec<Arc<AtomicUsize>>,
+    progress: Vec<Arc<Progress>>,
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Seen>>,
 }
@@ -50,27 +59,35 @@ impl Readers {
 
     fn of(nameserver: &str, history: &Arc<History>, read: Read) -> Readers {
         let stop = Arc::new(AtomicBool::new(false));
-        let count: Vec<_> = (0..history.producers()).map(|_| Arc::new(AtomicUsize::new(0))).collect();
-        let reader = |(queue_id, count): (usize, &Arc<AtomicUsize>)| {
-            let (stop, count) = (stop.clone(), count.clone());
+        let progress: Vec<_> = (0..history.producers()).map(|_| Arc::default()).collect();
+        let reader = |(queue_id, progress): (usize, &Arc<Progress>)| {
+            let (stop, progress) = (stop.clone(), progress.clone());
             let (nameserver, topic) = (nameserver.to_owned(), history.topic.clone());
-            std::thread::spawn(move || read(&nameserver, &topic, queue_id as i32, &stop, &count))
+            std::thread::spawn(move || read(&nameserver, &topic, queue_id as i32, &stop, &progress))
         };
-        let threads = count.iter().enumerate().map(reader).collect();
-        Readers { history: history.clone(), count, stop, threads }
+        let threads = progress.iter().enumerate().map(reader).collect();
+        Readers { history: history.clone(), progress, stop, threads }
+    }
+
+    /// Call it before an election that may lose messages (G67). Its master has all that the readers have received by
+    /// now, so it must not move them back any further.
+    pub fn allow_repeats(&self) {
+        for progress in &self.progress {
+            progress.repeats_from.get_or_init(|| progress.count.load(Relaxed));
+        }
     }
 
     /// Waits until everything is read, and returns what was wrong. Call it when the producers have stopped.
     pub fn verify(self, nameserver: &str) -> Vec<String> {
-        let mut stored: Vec<Option<Vec<u64>>> = vec![None; self.count.len()];
+        let mut stored: Vec<Option<Vec<u64>>> = vec![None; self.progress.len()];
         holds_within(TIMEOUT, || {
             for (queue, stored) in stored.iter_mut().enumerate().filter(|it| it.1.is_none()) {
                 *stored = self.history.read(nameserver, queue).map(|it| it.numbers);
             }
-            let is_read = |(stored, count): (&Option<Vec<u64>>, &Arc<AtomicUsize>)| {
-                stored.as_ref().is_some_and(|it| count.load(Relaxed) >= it.len())
+            let is_read = |(stored, progress): (&Option<Vec<u64>>, &Arc<Progress>)| {
+                stored.as_ref().is_some_and(|it| progress.count.load(Relaxed) >= it.len())
             };
-            stored.iter().zip(&self.count).all(is_read)
+            stored.iter().zip(&self.progress).all(is_read)
         });
         self.stop.store(true, Relaxed);
         let mut wrong = Vec::new();
@@ -94,7 +111,7 @@ fn difference(seen: &[u64], stored: &[u64]) -> Option<String> {
     Some(format!("a consumer was shown message {:?} at {at}, stored is {:?}", seen.get(at), stored.get(at)))
 }
 
-fn read_plainly(nameserver: &str, topic: &str, queue_id: i32, stop: &AtomicBool, count: &AtomicUsize) -> Seen {
+fn read_plainly(nameserver: &str, topic: &str, queue_id: i32, stop: &AtomicBool, progress: &Progress) -> Seen {
     let mut seen = Seen::default();
     let mut connection = None;
     while !stop.load(Relaxed) {
@@ -102,12 +119,11 @@ fn read_plainly(nameserver: &str, topic: &str, queue_id: i32, stop: &AtomicBool,
             let master = queries::master_address(nameserver, topic, BROKER_SET);
             connection = master.and_then(|it| Connection::open(&it, WAIT).ok());
         }
-        let answer = connection.as_mut().map(|it| queries::pull(it, topic, queue_id, seen.numbers.len() as i64));
+        let answer = connection.as_mut().map(|it| queries::pull(it, topic, queue_id, seen.offset as i64));
         match answer {
             Some(Ok((records, next))) => {
                 let idle = records.is_empty();
-                seen.take(records.iter().map(|it| (it.queue_offset, &it.body[..])), next);
-                count.store(seen.numbers.len(), Relaxed);
+                seen.take(records.iter().map(|it| (it.queue_offset, &it.body[..])), next, progress);
                 if idle {
                     std::thread::sleep(PAUSE);
                 }
@@ -121,7 +137,7 @@ fn read_plainly(nameserver: &str, topic: &str, queue_id: i32, stop: &AtomicBool,
     seen
 }
 
-fn read_with_our_client(nameserver: &str, topic: &str, queue_id: i32, stop: &AtomicBool, count: &AtomicUsize) -> Seen {
+fn read_with_our_client(nameserver: &str, topic: &str, queue_id: i32, stop: &AtomicBool, progress: &Progress) -> Seen {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let queue = MessageQueue { broker_name: BROKER_SET.into(), queue_id, topic: topic.to_owned() };
     let mut seen = Seen::default();
@@ -129,12 +145,11 @@ fn read_with_our_client(nameserver: &str, topic: &str, queue_id: i32, stop: &Ato
         let options = ConsumerOptions { namesrv: vec![nameserver.to_owned()], ..ConsumerOptions::default() };
         let consumer = PullConsumer::start(options);
         while !stop.load(Relaxed) {
-            match consumer.pull(&queue, seen.numbers.len() as i64, 32, WAIT).await {
+            match consumer.pull(&queue, seen.offset as i64, 32, WAIT).await {
                 Ok(PullOutcome::Found { messages, next, .. }) => {
-                    seen.take(messages.iter().map(|it| (it.queue_offset, &it.body[..])), next);
-                    count.store(seen.numbers.len(), Relaxed);
+                    seen.take(messages.iter().map(|it| (it.queue_offset, &it.body[..])), next, progress);
                 }
-                Ok(other) => seen.take(std::iter::empty(), other.next()),
+                Ok(other) => seen.take(std::iter::empty(), other.next(), progress),
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }
         }
@@ -143,20 +158,24 @@ fn read_with_our_client(nameserver: &str, topic: &str, queue_id: i32, stop: &Ato
 }
 
 impl Seen {
-    fn take<'a>(&mut self, messages: impl Iterator<Item = (i64, &'a [u8])>, next: i64) {
+    fn take<'a>(&mut self, messages: impl Iterator<Item = (i64, &'a [u8])>, next: i64, progress: &Progress) {
         for (offset, body) in messages {
-            if offset != self.numbers.len() as i64 {
-                return self.note(format!("a message at {offset} for a consumer at {}", self.numbers.len()));
+            if offset != self.offset as i64 {
+                return self.note(format!("a message at {offset} for a consumer at {}", self.offset));
             }
-            match parse(body) {
-                Ok((_, number)) => self.numbers.push(number),
-                Err(why) => return self.note(format!("at {offset}: {why}")),
+            match (parse(body), self.numbers.get(self.offset)) {
+                (Ok((_, number)), None) => self.numbers.push(number),
+                (Ok((_, number)), Some(&first)) if number == first => {}
+                (Ok((_, number)), Some(first)) => self.note(format!("at {offset}: first {first}, then {number}")),
+                (Err(why), _) => return self.note(format!("at {offset}: {why}")),
             }
+            self.offset += 1;
         }
-        let at = self.numbers.len();
-        if next != at as i64 && self.sent_away_from != Some(at) {
-            self.sent_away_from = Some(at);
-            self.note(format!("a consumer at {at} was sent to {next}"));
+        progress.count.store(self.numbers.len(), Relaxed);
+        let lowest = progress.repeats_from.get().map_or(self.offset, |from| self.offset.min(*from));
+        match usize::try_from(next) {
+            Ok(next) if (lowest..=self.offset).contains(&next) => self.offset = next,
+            _ => self.note(format!("a consumer at {} was sent to {next}", self.offset)),
         }
     }
 
@@ -175,14 +194,27 @@ mod tests {
 
     #[test]
     fn a_consumer_notices_what_it_should_not_be_shown() {
-        let mut seen = Seen::default();
+        let (mut seen, progress) = (Seen::default(), Progress::default());
         let bodies: Vec<_> = (1..4).map(|it| body(0, it, 50)).collect();
-        seen.take([(0, &bodies[0][..]), (1, &bodies[1][..])].into_iter(), 2);
+        seen.take([(0, &bodies[0][..]), (1, &bodies[1][..])].into_iter(), 2, &progress);
         assert_eq!((&seen.numbers, seen.wrong.len()), (&vec![1, 2], 0));
-        seen.take(std::iter::empty(), 1);
+        seen.take(std::iter::empty(), 1, &progress);
         assert!(seen.wrong[0].contains("sent to 1"), "{seen:?}");
-        seen.take([(3, &bodies[2][..])].into_iter(), 4);
+        seen.take([(3, &bodies[2][..])].into_iter(), 4, &progress);
         assert!(seen.wrong[1].contains("a message at 3"), "{seen:?}");
+    }
+
+    #[test]
+    fn a_consumer_repeats_only_what_it_may_and_gets_the_same_again() {
+        let (mut seen, progress) = (Seen::default(), Progress { repeats_from: 1.into(), ..Progress::default() });
+        let bodies: Vec<_> = (1..4).map(|it| body(0, it, 50)).collect();
+        seen.take([(0, &bodies[0][..]), (1, &bodies[1][..])].into_iter(), 2, &progress);
+        for next in [0, 3, 1] {
+            seen.take(std::iter::empty(), next, &progress);
+        }
+        seen.take([(1, &bodies[2][..])].into_iter(), 2, &progress);
+        let wrong = ["a consumer at 2 was sent to 0", "a consumer at 2 was sent to 3", "at 1: first 2, then 3"];
+        assert_eq!(seen.wrong, wrong);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::Chaos;
 use super::servers::Servers;
 use baton_tests::cluster::{BROKER_SET, CLUSTER_NAME, Node, cut_power_together};
 use baton_tests::interposed::Disk;
+use baton_tests::readers::Readers;
 use baton_tests::{TIMEOUT, holds_within, loudly, queries, wait_for};
 use rand_xoshiro::rand_core::Rng;
 use std::collections::BTreeSet;
@@ -289,6 +290,8 @@ impl Chaos {
         if controllers.iter().any(|name| self.struck.contains(name)) {
             return self.uncount();
         }
+        // New controllers cannot tell whether a replica with a longer log is missing.
+        self.readers.iter().for_each(Readers::allow_repeats);
         self.kill(controllers);
         for name in controllers {
             self.node(name).wipe();
