@@ -5,7 +5,7 @@ mod figures;
 use baton_tests::cluster::{BROKER_SET, Node};
 use baton_tests::interposed::Disk;
 use baton_tests::queries::Replicas;
-use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, wait_for, wait_until};
+use baton_tests::{Cluster, ClusterSpec, Load, TIMEOUT, http, queries, wait_for, wait_until, wire};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -73,6 +73,27 @@ fn a_slow_slave_is_a_spare_and_joins_when_another_replica_dies() {
     check_that_no_send_has_failed(&cluster, load);
 }
 
+/// Java's client takes the other possible answer, FLUSH_SLAVE_TIMEOUT, for a success.
+#[test]
+fn a_send_is_refused_if_the_spare_that_it_needs_does_not_copy_it() {
+    // Otherwise the master would give the spare up within a second.
+    let spec = ClusterSpec::one_controller().broker_key("haMaxTimeSlaveNotCatchup=60000");
+    let (mut cluster, load, before) = loaded(&spec, &[]);
+    cluster.brokers[2].interposed().set_disk(SLOW);
+    wait_members(&cluster, &[0, 1]);
+    cluster.brokers[2].interposed().set_disk(Disk::Slow(TIMEOUT));
+    load.wait_progress(50);
+    load.stop();
+    cluster.brokers[1].kill();
+    wait_members(&cluster, &[0]);
+
+    let end = queries::log_end(&before.master_address);
+    let answer =
+        wire::call(&before.master_address, queries::send_request("orders", 0, "one"), TIMEOUT).expect("an answer");
+    assert!(queries::log_end(&before.master_address) > end, "the send has waited for the spare");
+    assert!(answer.remark.as_ref().is_some_and(|it| it.contains("replicas not enough: 1 of 2")), "{answer:?}");
+}
+
 #[test]
 fn a_slow_master_hands_over_and_becomes_a_spare() {
     let (cluster, load, before) = loaded(&ClusterSpec::one_controller(), &[]);
@@ -100,6 +121,7 @@ fn mastership_leaves_a_far_zone_and_no_send_waits_for_that_zone() {
     network.move_away(&cluster.brokers[0].name).expect("a TAP device");
     assert_eq!(wait_members(&cluster, &[1, 2]).master_epoch, before.master_epoch + 1);
     wait_told(&cluster, "explain", "a spare because a round trip to the nearest");
+    wait_told(&cluster, "history", "round trip");
     check_that_no_send_has_failed(&cluster, load);
 }
 

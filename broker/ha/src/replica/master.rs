@@ -548,6 +548,8 @@ impl Master {
             }
         };
         let reached = self.about_to_join(now).map(|id| self.held(id)).fold(reached, Offset::min);
+        let reached =
+            self.spares.second_zone.iter().map(|id| self.held(*id)).max().map_or(reached, |it| it.min(reached));
         if reached > self.confirm {
             assert!(reached <= self.own_end, "confirm offset {reached} beyond the log's end {}", self.own_end);
             self.confirm = reached;
@@ -678,11 +680,8 @@ impl Master {
         let stays = |id: &&BrokerId| !self.is_lost(now, **id) && !self.lacks_metadata(now, **id);
         let needed = self.config.acknowledgement.smallest_set(self.minimum());
         // A spare that waits for the same settings could not join.
-        let could_join = |id: &&BrokerId| {
-            self.slaves.get(id).is_some_and(|slave| slave.link().is_some()) && !self.metadata_behind.contains_key(id)
-        };
-        let spares = self.in_sync.version().spares.iter().filter(could_join);
-        self.in_sync.committed().iter().chain(spares).filter(stays).count() >= needed
+        let spares = self.available_spares(now).filter(|id| !self.metadata_behind.contains_key(id));
+        self.in_sync.committed().iter().filter(stays).count() + spares.count() >= needed
     }
 
     /// Whether a member is disconnected or does not keep up with the log.

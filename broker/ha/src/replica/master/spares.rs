@@ -38,6 +38,8 @@ pub(super) struct Spares {
     pub(super) unneeded: BTreeSet<BrokerId>,
     /// How many spares could join soon.
     pub(super) available: usize,
+    /// Those of them in other zones, while no member is in one. Responses wait until one of them has their messages.
+    pub(super) second_zone: Vec<BrokerId>,
 }
 
 impl Spares {
@@ -65,7 +67,10 @@ impl Master {
         let is_batons = |id: &BrokerId| self.slaves.get(id).is_some_and(|slave| slave.kind == SlaveKind::Baton);
         // A slave that has yet to join is late because it catches up.
         let compared: Vec<BrokerId> = set.members.union(&set.spares).copied().filter(is_batons).collect();
-        let available = set.spares.iter().filter(|id| self.may_join_soon(now, **id)).count();
+        let available = self.available_spares(now).count();
+        let far = self.spares.neighbourhood.as_ref().map(|it| &it.in_other_zones);
+        let is_needed = |id: &BrokerId| far.is_some_and(|far| far.contains(id) && far.is_disjoint(&set.members));
+        self.spares.second_zone = self.available_spares(now).filter(is_needed).collect();
         self.spares.slow.compare(now, &compared);
         self.spares.slow.review(now);
         let unneeded = self.unneeded(now, &compared);
@@ -94,12 +99,14 @@ impl Master {
         slaves.iter().copied().filter(|id| are_enough && is_unneeded(id)).collect()
     }
 
-    /// A change of the set by the controllers closes a spare's connection, so it gets time for the next one.
-    fn may_join_soon(&self, now: Millis, id: BrokerId) -> bool {
-        match self.slaves.get(&id).map(|slave| slave.connection) {
+    /// The spares that could join soon. A change of the set by the controllers closes a spare's connection, so it gets
+    /// time for the next one.
+    pub(super) fn available_spares(&self, now: Millis) -> impl Iterator<Item = BrokerId> + '_ {
+        let may_join_soon = move |id: &BrokerId| match self.slaves.get(id).map(|slave| slave.connection) {
             Some(Connection::Closed { since }) => now < since + FIRST_LINK_GRACE_MS,
-            _ => !self.is_lost(now, id) && !self.lacks_metadata(now, id),
-        }
+            _ => !self.is_lost(now, *id) && !self.lacks_metadata(now, *id),
+        };
+        self.in_sync.version().spares.iter().copied().filter(may_join_soon)
     }
 
     /// The slow slaves for which no response has to wait, once they have left the SyncStateSet.

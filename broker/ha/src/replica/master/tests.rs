@@ -201,7 +201,7 @@ impl goldenscript::Runner for Stage {
                 self.input(Input::Metadata { slave: *slave, state })?
             }
             Step::Neighbours { in_other_zones, copy_ms } => {
-                let (in_other_zones, in_this_zone) = (2..4).map(BrokerId).partition(|id| in_other_zones.contains(id));
+                let (in_other_zones, in_this_zone) = (2..5).map(BrokerId).partition(|id| in_other_zones.contains(id));
                 self.input(Input::Neighbourhood(Neighbourhood { copy_ms: *copy_ms, in_other_zones, in_this_zone }))?
             }
             Step::Traffic { time, fast, slow, lag } => return self.traffic(*time, [(*fast, 1), (*slow, *lag)]),
