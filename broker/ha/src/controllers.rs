@@ -64,6 +64,8 @@ const ELECTION_TIME: Duration = Duration::from_secs(3);
 const MASTER_GOES_FIRST: Duration = Duration::from_secs(3);
 /// How long until the same warning is logged again.
 const REPEAT_WARNING: Duration = Duration::from_secs(60);
+/// How often a master that wants to hand over looks for the controllers' next leader.
+const NEXT_LEADER_PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) struct Controllers {
     config: HaConfig,
@@ -560,7 +562,7 @@ impl Controllers {
     }
 
     /// Sends BATON_SWITCHOVER (31004). The controllers then make the best other member master instead of this
-    /// replica (S10). An error says why they did not.
+    /// replica (S10). An error says why they did not. Waits for as long as they have no leader.
     pub(crate) async fn switch_away(&self, me: BrokerId) -> Result<(), String> {
         let header = SwitchoverRequest {
             broker_name: self.config.broker_name.clone(),
@@ -569,8 +571,13 @@ impl Controllers {
             dry_run: None,
         };
         let request = Frame::request(request::BATON_SWITCHOVER).with_header(&header);
-        // The leader may just have changed. A repetition is harmless, because the request names the master to replace.
-        let answer = self.ask(request).await.map_err(|e| e.to_string())?;
+        // The leader may stop with this host. A repetition is harmless: the request names the master to replace.
+        let answer = loop {
+            match self.ask(request.clone()).await {
+                Ok(answer) if answer.code != response::CONTROLLER_NOT_LEADER => break answer,
+                _ => tokio::time::sleep(NEXT_LEADER_PAUSE).await,
+            }
+        };
         match answer.code {
             response::SUCCESS => Ok(()),
             code => Err(format!("code {code}: {}", answer.remark.unwrap_or_default())),

@@ -240,6 +240,8 @@ struct State {
     /// What each replica's last heartbeat said.
     heard: BTreeMap<BrokerId, BrokerHeartbeatRequest>,
     wanted_interval: Option<i64>,
+    /// So many switchovers find no leader.
+    leaderless_switchovers: usize,
 }
 
 impl FakeController {
@@ -264,6 +266,10 @@ impl FakeController {
     pub fn fail(&self, code: Option<i32>) {
         let mut state = self.state.lock().unwrap();
         (state.failing, state.failed) = (code, 0);
+    }
+
+    pub fn lead_only_after(&self, switchovers: usize) {
+        self.state.lock().unwrap().leaderless_switchovers = switchovers;
     }
 
     pub fn failed(&self) -> usize {
@@ -416,6 +422,15 @@ impl State {
         Ok(match command.code {
             request::CONTROLLER_GET_METADATA_INFO => {
                 Frame::response(0).with_header(&GetMetadataInfoResponse { is_leader: true, ..Default::default() })
+            }
+            request::BATON_SWITCHOVER if self.leaderless_switchovers > 0 => {
+                self.leaderless_switchovers -= 1;
+                Frame::response(response::CONTROLLER_NOT_LEADER)
+            }
+            request::BATON_SWITCHOVER => {
+                let successor = self.set.iter().find(|id| Some(**id) != self.master).unwrap();
+                self.elect(*successor, self.set.clone());
+                Frame::response(0)
             }
             request::CONTROLLER_GET_NEXT_BROKER_ID => {
                 let next_broker_id = Some(BrokerId(self.replicas.len() as i64 + 1));

@@ -46,6 +46,22 @@ async fn ten_thousand_messages_reach_every_member_before_they_are_acknowledged()
     }
 }
 
+/// In a reboot the controllers' leader stops together with the master.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_master_that_stops_waits_for_the_controllers_next_leader() {
+    let controller = FakeController::start().await;
+    let a = Broker::start(&controller, "a").await;
+    wait("a leads", || a.is_master()).await;
+    let b = Broker::start(&controller, "b").await;
+    wait("both are in the set", || controller.set().len() == 2).await;
+    controller.lead_only_after(5);
+    assert_eq!(a.replication.hand_over(std::time::Duration::from_secs(60)).await, Ok(()));
+    wait("b leads", || b.is_master()).await;
+    for it in [a, b] {
+        it.stop().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_diverged_tail_is_cut_at_the_right_byte_and_roles_switch_both_ways() {
     let controller = FakeController::start().await;
