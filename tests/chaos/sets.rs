@@ -297,6 +297,22 @@ fn a_retired_set_gives_its_dead_letters_away_and_is_forgotten() {
 }
 
 #[test]
+fn of_two_sets_that_are_retired_at_once_one_goes_on_taking_sends() {
+    let sets = Sets::start(2);
+    sets.admin("updateTopic -c C -t orders");
+    sets.wait_routed("orders", 0..2);
+    let retire = |set| {
+        let mut command = std::process::Command::new(baton_tests::process::binary("mqadmin"));
+        command.args(["retireSet", "-b", &name(set), "-r", "3s", "-n", sets.cluster.nameserver()]);
+        std::thread::spawn(move || command.output().expect("mqadmin runs"))
+    };
+    let runs = [0, 1].map(retire).map(|run| run.join().unwrap());
+    let is_retired = runs.each_ref().map(|run| run.status.success());
+    assert_ne!(is_retired[0], is_retired[1], "{runs:?}");
+    assert_eq!([0, 1].map(|set| sets.send(set, "orders") != OK), is_retired);
+}
+
+#[test]
 fn routes_lead_no_producer_to_a_retired_set_until_it_is_kept() {
     let sets = Sets::start(2);
     sets.admin("updateTopic -c C -t orders");

@@ -31,7 +31,7 @@ use layout::Layout;
 use proto::body::{
     AclInfo, DataVersion, DeclarationSummary, DeclaredSets, SetState, SubscriptionGroupConfig, TopicConfig, UserInfo,
 };
-use proto::topic::perm;
+use proto::topic::{group_of, perm};
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -270,6 +270,16 @@ impl Declaration {
 
     pub fn is_retired(&self, set: &str) -> bool {
         self.state(set) == Some(SetState::Retired)
+    }
+
+    /// A topic that only this set and retiring ones take, with one of those. Both cannot retire.
+    pub fn topic_shared_with_retiring(&self, set: &str) -> Option<(&str, &str)> {
+        self.names(Kind::Topic).filter(|name| group_of(name).is_none()).find_map(|name| {
+            let writers = self.placements(self.topic(name)?).filter(|(_, placement)| placement.writable() > 0);
+            let (own, others): (Vec<&str>, Vec<&str>) = writers.map(|(set, _)| set).partition(|it| *it == set);
+            let are_retiring = others.iter().all(|other| self.state(other) == Some(SetState::Retiring));
+            (!own.is_empty() && are_retiring).then_some((&**name, *others.first()?))
+        })
     }
 
     /// The sets that are not retired.

@@ -24,8 +24,18 @@ pub(super) fn set_state(broker: &Arc<Broker>, command: &Frame) -> Handled {
             return Ok(Change::PutOtherSet(set.clone(), state).into());
         }
         let why = match (declaration.state(&set), state) {
-            (None, _) | (_, SetState::Joining) => "it has not joined this cluster",
-            (Some(SetState::Joining), SetState::Serving | SetState::Retiring) => "it is still joining the cluster",
+            (None, _) | (_, SetState::Joining) => "it has not joined this cluster".to_owned(),
+            (Some(SetState::Joining), SetState::Serving | SetState::Retiring) => {
+                "it is still joining the cluster".to_owned()
+            }
+            (Some(SetState::Serving), SetState::Retiring)
+                if let Some((topic, other)) = declaration.topic_shared_with_retiring(&set) =>
+            {
+                format!(
+                    "{other} is being retired, and no third set takes messages of {topic}. Nothing is changed; \
+                     `retireSet -b {other} --keep` ends the other retirement"
+                )
+            }
             _ => return Ok(Declaring::State(set.clone(), state)),
         };
         Err(refuse(response::INVALID_PARAMETER, format!("broker set {}: {why}", proto::printable(&set))))

@@ -282,3 +282,16 @@ fn the_copy_survives_its_file_and_has_no_secret() {
     cluster.change("b", follow::users(&cluster.0["b"], &own));
     assert_eq!(cluster.password("b"), Some("the-key"));
 }
+
+#[test]
+fn a_set_retires_beside_another_one_only_if_a_third_takes_their_topic() {
+    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    cluster.place_fifo_topic("a");
+    cluster.place_fifo_topic("b");
+    assert_eq!(cluster.declaration().topic_shared_with_retiring("a"), None);
+    cluster.write(propose::set_state(cluster.declaration(), "b", SetState::Retiring));
+    assert_eq!(cluster.declaration().topic_shared_with_retiring("a"), Some(("T", "b")));
+    assert_eq!(cluster.declaration().topic_shared_with_retiring("c"), None);
+    cluster.place_fifo_topic("c");
+    assert_eq!(cluster.declaration().topic_shared_with_retiring("a"), None);
+}
