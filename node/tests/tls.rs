@@ -168,6 +168,24 @@ async fn offering_both_versions(
 }
 
 #[tokio::test]
+async fn an_intermediate_authority_serves_clients_of_its_root_unless_its_key_is_wrong() {
+    let (root, key) = (Authority::new(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::new(Vec::new()).unwrap();
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.distinguished_name.push(rcgen::DnType::CommonName, "intermediate");
+    let certificate = params.signed_by(&key, &root.issuer).unwrap().pem();
+    let settings = Settings { authority: root.text("own.pem"), names: "127.0.0.1".into(), ..Settings::default() };
+
+    replace(root.path("own.pem"), &(certificate.clone() + &KeyPair::generate().unwrap().serialize_pem()));
+    let refusal = Tls::new(&settings).expect_err("another key").to_string();
+    assert!(refusal.contains("clients would refuse"), "{refusal}");
+
+    replace(root.path("own.pem"), &(certificate + &key.serialize_pem()));
+    let server = Server::start(&settings, Limits::default()).await;
+    server.call(&over_tls(&root.believer()), Vec::new()).await.expect("the root vouches for it");
+}
+
+#[tokio::test]
 async fn one_port_serves_both_and_enforcing_only_tls() {
     let authority = Authority::new();
     let permissive = authority.server("127.0.0.1");

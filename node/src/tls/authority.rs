@@ -1,11 +1,13 @@
 //! A certificate authority of one's own. Each server that has it issues its certificate itself, so none runs out.
 
-use super::TlsError;
 use super::files::{ConfiguredFile, Identity};
+use super::{TlsError, provider};
 use jiff::{Timestamp, ToSpan, tz::TimeZone};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rcgen::{DistinguishedName, KeyUsagePurpose};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio_rustls::rustls::{self, RootCertStore};
 
 /// Clients keep an authority for as long as the cluster lives.
 const AUTHORITY_DAYS: i64 = 100 * 365;
@@ -44,7 +46,20 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
         let issued = params.signed_by(&key, &issuer)?;
+        self.verify(issued.der()).map_err(|why| {
+            TlsError::Refused(format!(
+                "`tls.server.authorityPath`: clients would refuse what this authority issues ({why}). Its key has to \
+                 belong to its first certificate, whose name may have each part, such as DC, only once. Or issue \
+                 certificates yourself, and use `tls.server.certPath`"
+            ))
+        })?;
         Ok((vec![issued.der().clone()], PrivateKeyDer::Pkcs8(key.serialize_der().into())))
+    }
+
+    fn verify(&self, issued: &CertificateDer<'_>) -> Result<(), rustls::Error> {
+        let (mut roots, algorithms) = (RootCertStore::empty(), provider().signature_verification_algorithms.all);
+        roots.add(self.certificate.as_slice().into())?;
+        verify_server_cert_signed_by_trust_anchor(&issued.try_into()?, &roots, &[], UnixTime::now(), algorithms)
     }
 }
 

@@ -66,6 +66,16 @@ impl ConfiguredFile<'_> {
         Ok(Authority { certificate: self.chain()?[0].to_vec(), key: key.secret_pkcs8_der().to_vec() })
     }
 
+    /// A new certificate from the authority in this file. A client that trusts only the root needs the chain up to it.
+    pub(super) fn issued_identity(self, names: Vec<String>) -> Result<Identity, TlsError> {
+        let (mut chain, key) = self.authority()?.issue(names)?;
+        let is_root = |der: &CertificateDer<'_>| {
+            x509_parser::parse_x509_certificate(der).is_ok_and(|(_, it)| it.subject() == it.issuer())
+        };
+        chain.extend(self.certificates()?.into_iter().take_while(|it| !is_root(it)));
+        Ok((chain, key))
+    }
+
     /// When the file was last changed. `None` if the file cannot be seen, which counts as a change as well.
     pub(super) fn changed_at(self) -> Option<SystemTime> {
         std::fs::metadata(self.path).and_then(|it| it.modified()).ok()

@@ -177,7 +177,7 @@ fn config(settings: &Settings) -> Result<Option<Arc<ServerConfig>>, TlsError> {
             ));
         }
         Some(identity) => identity,
-        None if !names.is_empty() => authority(settings).authority()?.issue(names)?,
+        None if !names.is_empty() => authority(settings).issued_identity(names)?,
         None if settings.test_mode => self_signed()?,
         None => return Ok(None),
     };
