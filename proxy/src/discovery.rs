@@ -88,7 +88,7 @@ pub fn is_served(proxy: &Proxy, set: &BrokerData) -> bool {
 async fn forget_retired(proxy: &Proxy) -> bool {
     let question = Frame::request(request::BATON_WATCH_ROLE).with_ext(WITH_SETS, true);
     let ask = async |address: String| {
-        let answer = proxy.client.call(&address, question.clone(), ROLE_TIMEOUT).await.ok()?;
+        let answer = proxy.own_client.call(&address, question.clone(), ROLE_TIMEOUT).await.ok()?;
         proto::json::from_slice::<DeclaredSets>(&answer.body).ok()
     };
     let batons = |set: &Availability| set.target().filter(|it| it.epoch().is_some()).map(|it| it.address.clone());
@@ -144,7 +144,7 @@ fn cluster_info(answer: Frame) -> Result<ClusterInfo, String> {
 /// For `brokerAddr`. A broker that does not name its set counts as the master of one.
 async fn ask_brokers(proxy: &Proxy, brokers: &str) -> Result<FoundSets, String> {
     let ask = async |address| {
-        let answer = proxy.client.call(address, question(Report::Unreachable), ROLE_TIMEOUT).await.ok()?;
+        let answer = proxy.own_client.call(address, question(Report::Unreachable), ROLE_TIMEOUT).await.ok()?;
         let role = answer.header::<WatchRoleResponse>().ok();
         (answer.code != response::GO_AWAY).then(|| (address, role.map(|role| role.broker_name)))
     };

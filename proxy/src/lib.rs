@@ -50,6 +50,8 @@ struct Proxy {
     config: Config,
     /// Signs nothing, because the requests that it passes on are its clients'.
     client: Client,
+    /// For its own questions to brokers. Signs them if the proxy has a user.
+    own_client: Client,
     /// For gRPC.
     tls: Option<ClientTls>,
     /// See [`Config::inner_client_authentication_credentials`].
@@ -124,7 +126,8 @@ pub async fn start(
     let ports = Ports::new(&config.remoting).map_err(anyhow::Error::msg)?;
     let client = Client::new(tls.client_options(Signing::Unsigned));
     let own = Client::new(own);
-    let masters = Masters::new(if user.is_some() { &own } else { &client }, config.forward_hold_millis);
+    let own_client = if user.is_some() { &own } else { &client }.clone();
+    let masters = Masters::new(&own_client, config.forward_hold_millis);
     let environment = Environment::new(masters.subscribe(), Arc::default(), config.forward_hold_millis);
     let proxy = Arc::new(Proxy {
         nameservers: Nameservers::new(&config, &client, own),
@@ -144,6 +147,7 @@ pub async fn start(
         metrics: Metrics::new(),
         config,
         client,
+        own_client,
         masters,
         environment,
     });
