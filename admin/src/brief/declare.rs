@@ -15,9 +15,9 @@ use anyhow::{Context, bail};
 use client::AdminError;
 use file::ClusterFile;
 use plan::{Plan, Step};
-use proto::body::CHECK_ONLY;
+use proto::body::{CHECK_ONLY, KNOWS_OLD_PASSWORDS};
 use proto::code::request;
-use proto::header::DeleteTopicInNamesrvRequest;
+use proto::header::{DeleteTopicInNamesrvRequest, UserRequest};
 use proto::remoting::Frame;
 use std::io::Write;
 use std::path::PathBuf;
@@ -68,10 +68,19 @@ pub async fn apply(args: ApplyArgs) -> anyhow::Result<()> {
     const UNCHANGED: &str = "nothing was changed";
     let file = ClusterFile::read(&args.file).context(UNCHANGED)?;
     let (admin, cluster) = args.cluster.read(args.prune).await.context(UNCHANGED)?;
-    let Plan { steps, mut lines, losses, pruned_topics } = plan::of(&file, &cluster, args.prune).context(UNCHANGED)?;
+    let Plan { steps, mut lines, losses, pruned_topics, with_two_passwords } =
+        plan::of(&file, &cluster, args.prune).context(UNCHANGED)?;
     for Step { master, request } in steps.iter().filter(|step| step.is_list()) {
         let checked = admin.succeed(master, request.clone().with_ext(CHECK_ONLY, true)).await;
         checked.map_err(|refusal| file.locate(request.code, refusal)).context(UNCHANGED)?;
+    }
+    // RocketMQ's broker would end the old password, and report success.
+    for (master, name) in with_two_passwords {
+        let question =
+            Frame::request(request::AUTH_GET_USER).with_header(&UserRequest { username: Some(name.clone()) });
+        if !admin.succeed(&master, question).await.context(UNCHANGED)?.ext.contains_key(KNOWS_OLD_PASSWORDS) {
+            bail!("{UNCHANGED}: {master} cannot keep two passwords for {name}; give the application a second user");
+        }
     }
     for (topic, masters) in &pruned_topics {
         let (mut messages, mut sets) = (0, Vec::new());

@@ -90,6 +90,47 @@ fn a_group_stays_declared_for_its_topics_until_the_file_says_otherwise() {
 }
 
 #[test]
+fn a_list_names_all_passwords_and_a_single_one_lets_their_change_go_on() {
+    let sets = Sets::start(2);
+    for name in ["old", "new", "other"] {
+        std::fs::write(sets.cluster.folder().join(name), name).unwrap();
+    }
+    for (named, password, old) in [
+        ("old", "old", None),
+        ("[new, old]", "new", Some("old")),
+        ("old", "new", Some("old")),
+        ("new", "new", Some("old")),
+        ("[new]", "new", None),
+        ("[new, old]", "new", Some("old")),
+        ("other", "other", None),
+    ] {
+        let file = format!("users: [{{name: shop, passwordFile: {named}}}]");
+        sets.apply(&file, &[]).unwrap();
+        for user in [0, 1].map(|set| sets.user(set, "shop").expect("the user")) {
+            assert_eq!(
+                (user.password.as_deref(), user.baton_old_password.as_deref()),
+                (Some(password), old),
+                "{named}"
+            );
+        }
+        assert!(sets.apply(&file, &[]).unwrap().ends_with("matches the file\n"), "{named}");
+    }
+}
+
+#[test]
+fn a_file_that_takes_the_last_super_user_changes_nothing() {
+    let sets = Sets::start(1);
+    sets.apply("users: [{name: admin, super: true, passwordEnv: SHOP_PASSWORD}]", &[]).unwrap();
+    let refusal = sets.apply(&format!("{FILE}  - name: admin\n").replace("broker-b", "broker-a"), &["--dry-run"]);
+    assert!(
+        refusal.as_ref().is_err_and(|it| it.contains("cluster.yaml:18: admin is the last super user")),
+        "{refusal:?}"
+    );
+    let refusal = sets.apply("topics: [{name: orders}]", &["--prune"]).unwrap_err();
+    assert!(refusal.contains("nothing was changed: --prune would delete the last super user"), "{refusal}");
+}
+
+#[test]
 fn a_wrong_file_changes_nothing_and_names_its_line() {
     let sets = Sets::start(2);
     let policy = |number| format!("      - {{resource: 'Topic:orders-{number}', actions: [Pub]}}\n");

@@ -87,11 +87,11 @@ pub(super) struct User {
     pub name: String,
     /// A path from the file's folder. Without a password a user keeps the present one.
     #[serde(skip_serializing)]
-    pub password_file: Option<PathBuf>,
+    pub password_file: Option<Passwords<PathBuf>>,
     #[serde(skip_serializing)]
-    pub password_env: Option<String>,
+    pub password_env: Option<Passwords<String>>,
     #[serde(skip)]
-    pub password: Option<String>,
+    pub passwords: Option<Passwords<String>>,
     #[serde(default, rename = "super", skip_serializing_if = "std::ops::Not::not")]
     pub is_super: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -102,6 +102,16 @@ pub(super) struct User {
     pub limit_bytes: Option<NonZeroU64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<Policy>,
+}
+
+/// A user's passwords, or where they are.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "want one name, or a list of the new and the old one")]
+pub(super) enum Passwords<T> {
+    /// A change in which this password is the new or the old one goes on.
+    One(T),
+    /// All that work, the new one first.
+    All(Vec<T>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -132,8 +142,8 @@ impl ClusterFile {
             }
         }
         for index in 0..file.users.len() {
-            let password = file.users[index].read_password(path.parent().unwrap_or(path));
-            file.users[index].password = password.map_err(|why| file.mistake("users", index, format!("{why:#}")))?;
+            let passwords = file.users[index].read_passwords(path.parent().unwrap_or(path));
+            file.users[index].passwords = passwords.map_err(|why| file.mistake("users", index, format!("{why:#}")))?;
         }
         Ok(file)
     }
@@ -214,19 +224,44 @@ impl Group {
     }
 }
 
-impl User {
-    fn read_password(&self, folder: &Path) -> anyhow::Result<Option<String>> {
-        let password = match (&self.password_file, &self.password_env) {
-            (None, None) => return Ok(None),
-            (Some(file), None) => {
-                node::text_file::read(&folder.join(file)).with_context(|| file.display().to_string())?
-            }
-            (None, Some(name)) => std::env::var(name).with_context(|| name.clone())?,
-            (Some(_), Some(_)) => anyhow::bail!("want passwordFile or passwordEnv, not both"),
+impl<T> Passwords<T> {
+    fn read(&self, source: impl Fn(&T) -> anyhow::Result<String>) -> anyhow::Result<Passwords<String>> {
+        let read = |place| {
+            let password = source(place)?.trim_end_matches(['\r', '\n']).to_owned();
+            ensure!(!password.trim().is_empty(), "a password is empty");
+            Ok(password)
         };
-        let password = password.trim_end_matches(['\r', '\n']);
-        ensure!(!password.trim().is_empty(), "the password of {} is empty", self.name);
-        Ok(Some(password.to_owned()))
+        Ok(match self {
+            Passwords::One(place) => Passwords::One(read(place)?),
+            Passwords::All(places) => {
+                ensure!(matches!(places.len(), 1 | 2), "want one or two passwords, the new one first");
+                Passwords::All(places.iter().map(read).collect::<anyhow::Result<_>>()?)
+            }
+        })
+    }
+}
+
+impl User {
+    fn read_passwords(&self, folder: &Path) -> anyhow::Result<Option<Passwords<String>>> {
+        let of_file =
+            |file: &PathBuf| node::text_file::read(&folder.join(file)).with_context(|| file.display().to_string());
+        match (&self.password_file, &self.password_env) {
+            (None, None) => Ok(None),
+            (Some(files), None) => files.read(of_file).map(Some),
+            (None, Some(names)) => names.read(|name| std::env::var(name).with_context(|| name.clone())).map(Some),
+            (Some(_), Some(_)) => anyhow::bail!("want passwordFile or passwordEnv, not both"),
+        }
+    }
+
+    /// The password and the old one that the user is to have. `present` has the same two.
+    pub fn wanted_passwords(&self, present: [Option<String>; 2]) -> [Option<String>; 2] {
+        match &self.passwords {
+            Some(Passwords::All(all)) => {
+                [all.first(), all.get(1).filter(|old| **old != all[0])].map(Option::<&String>::cloned)
+            }
+            Some(Passwords::One(one)) if !present.iter().flatten().any(|it| it == one) => [Some(one.clone()), None],
+            Some(Passwords::One(_)) | None => present,
+        }
     }
 
     pub fn acl(&self) -> AclInfo {

@@ -25,6 +25,8 @@ pub(super) struct Plan {
     pub losses: BTreeSet<String>,
     /// With the sets that lose them, and their masters.
     pub pruned_topics: BTreeMap<String, Vec<(String, String)>>,
+    /// By master: a user who gets two passwords there.
+    pub with_two_passwords: BTreeMap<String, String>,
 }
 
 pub(super) struct Step {
@@ -53,6 +55,7 @@ pub(super) fn of(file: &ClusterFile, cluster: &Cluster, prunes: bool) -> anyhow:
     let mut plan = Plan::default();
     for (set, tables) in &cluster.sets {
         let mut planner = Planner { file, cluster, set, tables, plan: &mut plan };
+        check_super_user_stays(file, tables, prunes.then_some(&cluster.summary.own_users))?;
         for (index, user) in file.users.iter().enumerate() {
             planner.user(user).map_err(|why| file.mistake("users", index, format!("{}: {why}", user.name)))?;
         }
@@ -65,6 +68,33 @@ pub(super) fn of(file: &ClusterFile, cluster: &Cluster, prunes: bool) -> anyhow:
     let mut seen = BTreeSet::new();
     plan.lines.retain(|line| seen.insert(line.clone()));
     Ok(plan)
+}
+
+/// Brokers refuse the change that would take their last super user. By then a part of the file would be applied.
+/// With `--prune` only the file's users and the `unpruned` ones stay.
+fn check_super_user_stays(
+    file: &ClusterFile,
+    tables: &Tables,
+    unpruned: Option<&BTreeSet<String>>,
+) -> anyhow::Result<()> {
+    let is_super =
+        |it: &UserInfo| it.user_type.as_deref() == Some("Super") && it.user_status.as_deref() != Some("disable");
+    let mut supers: BTreeSet<&String> = tables.users.iter().filter(|(_, it)| is_super(it)).map(|it| it.0).collect();
+    for (index, user) in file.users.iter().enumerate() {
+        if user.is_super && !user.disabled {
+            supers.insert(&user.name);
+        } else if supers.remove(&user.name) && supers.is_empty() {
+            let why = format!("{} is the last super user: give it `super: true`, or list another one first", user.name);
+            return Err(file.mistake("users", index, why));
+        }
+    }
+    let stays = |name: &&String| {
+        unpruned.is_none_or(|it| it.contains(*name)) || file.users.iter().any(|user| user.name == **name)
+    };
+    if let Some(name) = supers.last().filter(|_| !supers.iter().any(stays)) {
+        anyhow::bail!("--prune would delete the last super user: put `{{name: {name}, super: true}}` into the file");
+    }
+    Ok(())
 }
 
 /// Plans for one set.
@@ -136,10 +166,14 @@ impl Planner<'_> {
 
     fn user(&mut self, user: &User) -> Result<(), String> {
         let (name, present) = (&user.name, self.tables.users.get(&user.name));
-        let elsewhere = || self.cluster.sets.values().find_map(|tables| tables.users.get(name)?.password.clone());
+        let elsewhere = || self.cluster.sets.values().find_map(|tables| tables.users.get(name));
+        let passwords_of = |it: &UserInfo| [it.password.clone(), it.baton_old_password.clone()];
+        let passwords = user.wanted_passwords(present.or_else(elsewhere).map(passwords_of).unwrap_or_default());
+        let [password, baton_old_password] = passwords.clone();
         let wanted = UserInfo {
             username: Some(name.clone()),
-            password: user.password.clone().or_else(|| present.map_or_else(elsewhere, |it| it.password.clone())),
+            password,
+            baton_old_password,
             user_type: Some(if user.is_super { "Super" } else { "Normal" }.to_owned()),
             user_status: Some(if user.disabled { "disable" } else { "enable" }.to_owned()),
             // 0 removes a limit.
@@ -149,6 +183,9 @@ impl Planner<'_> {
         };
         if present.is_none() && wanted.password.is_none() {
             return Err("a new user needs `passwordFile` or `passwordEnv`".to_owned());
+        }
+        if wanted.baton_old_password.is_some() {
+            self.plan.with_two_passwords.insert(self.tables.master.clone(), name.clone());
         }
         let acl = as_brokers_keep_it(&wanted, user.acl()).map_err(|refused| refused.to_string())?;
         if !self.cluster.summary.sets.is_empty() {
@@ -163,19 +200,27 @@ impl Planner<'_> {
                 self.send(change(request::AUTH_CREATE_USER, &wanted));
             }
             Some(present) => {
-                // A request with the password would end a change of it, in which the old one still signs.
-                let password = wanted.password.clone().filter(|_| wanted.password != present.password);
+                let is_changed = passwords != passwords_of(present);
+                let [password, baton_old_password] = passwords.map(|it| it.filter(|_| is_changed));
                 let parts = [
-                    password.as_ref().map(|_| "password"),
-                    (present.user_type != wanted.user_type).then_some("super"),
-                    (present.user_status != wanted.user_status).then_some("disabled"),
+                    is_changed.then_some("password"),
+                    (present.user_type != wanted.user_type).then_some(if user.is_super {
+                        "super"
+                    } else {
+                        "no longer super"
+                    }),
+                    (present.user_status != wanted.user_status).then_some(if user.disabled {
+                        "disabled"
+                    } else {
+                        "no longer disabled"
+                    }),
                     (present.baton_limit_messages != user.limit_messages.map(u64::from)).then_some("limitMessages"),
                     (present.baton_limit_bytes != user.limit_bytes.map(u64::from)).then_some("limitBytes"),
                 ];
                 let parts = Vec::from_iter(parts.into_iter().flatten()).join(", ");
                 if !parts.is_empty() {
                     self.plan.lines.push(format!("~ user {name}: {parts}"));
-                    self.send(change(request::AUTH_UPDATE_USER, &UserInfo { password, ..wanted }));
+                    self.send(change(request::AUTH_UPDATE_USER, &UserInfo { password, baton_old_password, ..wanted }));
                 }
             }
         }
