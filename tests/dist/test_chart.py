@@ -43,6 +43,12 @@ class Values(Test):
     def test_the_defaults_pass_the_lint(self) -> None:
         run("helm", "lint", "--strict", CHART)
 
+    def test_another_declaration_gets_another_job(self) -> None:
+        job = re.compile(r"kind: Job\s+metadata:\s+name: (\S+-declaration-\S+)")
+        names = [job.findall(render(f"declaration.topics[0].name={it}")) for it in ("orders", "orders", "payments")]
+        self.assertEqual(names[0], names[1])
+        self.assertNotEqual(names[0], names[2])
+
     def test_mistakes_are_named(self) -> None:
         mistakes = {
             "broker.replicas=2": "replicas",

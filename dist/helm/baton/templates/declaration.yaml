@@ -2,8 +2,9 @@
 {{- $file := pick (.Values.declaration | default dict) "topics" "groups" "users" }}
 {{- if or $file.topics $file.groups $file.users }}
 {{- $secrets := include "baton.secrets" . | fromJson }}
-{{- /* A Job cannot be changed, so each revision has its own. */}}
-{{- $name := printf "%s-declaration-%d" (include "baton.name" .) .Release.Revision }}
+{{- /* A Job cannot be changed, so each revision has its own. Under `helm template` and Argo CD the revision is always 1. */}}
+{{- $hash := list .Values .Chart.Version .Chart.AppVersion .Release.Revision | toJson | sha256sum | trunc 8 }}
+{{- $name := printf "%s-declaration-%s" (include "baton.name" .) $hash }}
 {{- $labels := include "baton.labels" . | fromYaml | merge (dict "app.kubernetes.io/component" "declaration") | toJson }}
 apiVersion: v1
 kind: ConfigMap
