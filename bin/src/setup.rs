@@ -6,6 +6,7 @@
 mod files;
 mod folder;
 mod host;
+mod outdated;
 pub mod rotation;
 pub mod run;
 mod token;
@@ -16,7 +17,7 @@ use folder::Folder;
 use host::Host;
 use std::io::IsTerminal;
 use std::path::PathBuf;
-use token::{Cluster, Token};
+use token::{Cluster, ServerKeys, Token};
 
 #[derive(Debug, clap::Args)]
 pub struct InitArgs {
@@ -68,15 +69,24 @@ pub fn init(InitArgs { hosts, place }: InitArgs) -> anyhow::Result<()> {
     ))
 }
 
-pub fn join(JoinArgs { token, set, place }: JoinArgs) -> anyhow::Result<()> {
+pub async fn join(JoinArgs { token, set, place }: JoinArgs) -> anyhow::Result<()> {
     let given: Token = token.filter(|it| it != "-").map_or_else(read_token, Ok)?.parse()?;
     let folder = Folder::new(place.dir.as_deref())?;
     let token = match folder.token()? {
         None => given,
-        Some(own)
+        Some(mut own)
             if own.cluster.certificate == given.cluster.certificate
                 && own.is_for_servers() == given.is_for_servers() =>
         {
+            if let (Some(keys), Some(ServerKeys { secret, .. })) = (&mut own.for_servers, &given.for_servers) {
+                let is_own = |host: &Host| place.host.as_ref().map_or_else(|| host.is_this_one(), |own| own == host);
+                let others: Vec<_> = own.cluster.hosts.iter().filter(|host| !is_own(host)).collect();
+                if outdated::is_replaced(&keys.secret, secret, &others).await? {
+                    folder.replace_secret(secret)?;
+                    keys.secret.clone_from(secret);
+                    eprintln!("baton: note: the cluster refuses this host's secret, so it now has the token's");
+                }
+            }
             if own.to_string() != given.to_string() {
                 eprintln!("baton: note: this host keeps its credentials, which differ from the token's (SECURITY.md)");
             }

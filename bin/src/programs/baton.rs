@@ -52,7 +52,7 @@ pub fn main() -> ExitCode {
         match parse("baton", "RocketMQ 5 in Rust. Begin with `baton dev`; operators' commands are in `mqadmin`.") {
             Args::Dev(args) => return dev::main(&args),
             Args::Init(args) => done(setup::init(args)),
-            Args::Join(args) => done(setup::join(args)),
+            Args::Join(args) => done(block_on(setup::join(args))),
             Args::Run(args) => done(block_on(run(args))),
             Args::RotateSecret => done(block_on(rotate_secret())),
             Args::Apply(args) => done(block_on(brief::apply(args))),

@@ -16,7 +16,7 @@ const TRUST: &str = "ca.pem";
 
 const CLUSTER_NAME: &str = "baton";
 const FIRST_SET: &str = "broker-a";
-const NAMESERVER_PORT: u16 = 9876;
+pub const NAMESERVER_PORT: u16 = 9876;
 const CONTROLLER_PORT: u16 = 9878;
 
 /// Absolute paths.

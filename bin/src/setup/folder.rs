@@ -1,11 +1,11 @@
 //! The folder of a host's files: /etc/baton for systemd, or one of the user's. No file in it is ever replaced, except
-//! the package's untouched ones.
+//! the package's untouched ones and an outdated secret.
 
 use super::files::{self, File, Paths};
 use super::host::Host;
 use super::token::{Cluster, Token};
 use anyhow::{Context, anyhow, ensure};
-use node::access::Keys;
+use node::access::{Keys, Secret, Step};
 use node::atomic_file::{self, Readers};
 use node::tls::Authority;
 use std::fs::{self, DirBuilder, Permissions};
@@ -83,6 +83,16 @@ impl Folder {
             }
         }
         Ok(Some(token))
+    }
+
+    /// Running servers follow the file.
+    pub fn replace_secret(&self, new: &str) -> anyhow::Result<()> {
+        let path = self.paths.files.join(files::SECRET);
+        if !path.exists() {
+            return Ok(());
+        }
+        let secret = Secret::from_file(Secret::USUAL_NAME, &path)?;
+        [Step::Accept, Step::Use, Step::Retire].into_iter().try_for_each(|step| secret.change(step, new))
     }
 
     pub fn own_authority(&self) -> anyhow::Result<Authority> {

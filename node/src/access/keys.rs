@@ -6,6 +6,9 @@
 //!            accept new    replaced old    former old
 //! ```
 //! Each step begins when all servers have taken the one before. So each server accepts what any other one signs with.
+//!
+//! Every change begins at the same server, with [`Step::Begin`]. So of two changes one is refused there, before it has
+//! touched anything.
 
 use anyhow::{bail, ensure};
 use std::str::FromStr;
@@ -28,6 +31,8 @@ pub enum OtherKey {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Step {
+    /// Like `Accept`, unless another change is under way.
+    Begin,
     Accept,
     Use,
     Retire,
@@ -58,9 +63,19 @@ impl Keys {
     /// Repeating a step changes nothing, nor does one that is behind these keys.
     pub fn after(mut self, step: Step, new: &str) -> anyhow::Result<Keys> {
         ensure!(!new.is_empty() && new.bytes().all(|it| it.is_ascii_graphic()), "the new secret is no single word");
+        let is_outdated =
+            self.former.iter().any(|key| key == new) || self.other == Some(OtherKey::Replaced(new.into()));
+        ensure!(!is_outdated, "a later change has replaced this secret");
+        let is_busy = self.unfinished_change().is_some_and(|key| key != new);
         match step {
-            Step::Accept | Step::Use if self.current == new => {}
-            Step::Accept => self.replace_other(Some(OtherKey::Next(new.to_owned()))),
+            Step::Begin if is_busy => bail!(
+                "another change of the secret is under way. If its command has ended, finish it with `baton \
+                 rotate-secret` on this server's host"
+            ),
+            // The key of a later change stays.
+            _ if self.current == new && is_busy => {}
+            Step::Begin | Step::Accept | Step::Use if self.current == new => {}
+            Step::Begin | Step::Accept => self.replace_other(Some(OtherKey::Next(new.to_owned()))),
             Step::Use if self.other() == Some(new) => {
                 self.other = Some(OtherKey::Replaced(std::mem::replace(&mut self.current, new.to_owned())));
             }
@@ -134,6 +149,58 @@ mod tests {
             assert_eq!(after(&[&STEPS[..taken], &STEPS].concat()).text(), "new\nformer old\n");
         }
         assert_eq!(after(&STEPS).unfinished_change(), None);
+    }
+
+    /// The files of three hosts, and for each run of the tool its host, its secret and how many steps it has taken.
+    #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+    struct Rivals {
+        files: [String; 3],
+        runs: [(usize, Option<String>, usize); 2],
+    }
+
+    impl Rivals {
+        fn keys(&self, host: usize) -> Keys {
+            self.files[host].parse().unwrap()
+        }
+
+        /// `None` if the run has ended or is refused.
+        fn after_step_of(&self, run: usize) -> Option<Rivals> {
+            let (mut next, (own, secret, taken)) = (self.clone(), &self.runs[run]);
+            let Some(secret) = secret else {
+                let fresh = format!("new-{run}-after-{}", self.keys(*own).current);
+                next.runs[run].1 = Some(self.keys(*own).unfinished_change().map_or(fresh, str::to_owned));
+                return Some(next);
+            };
+            let everywhere = STEPS.into_iter().flat_map(|step| [1, 0, 2].map(|host| (step, host)));
+            let (step, host) = [(Step::Begin, 0), (Step::Accept, *own)].into_iter().chain(everywhere).nth(*taken)?;
+            next.files[host] = self.keys(host).after(step, secret).ok()?.text();
+            next.runs[run].2 += 1;
+            Some(next)
+        }
+    }
+
+    #[test]
+    fn two_changes_at_once_lock_nobody_out_and_can_be_finished() {
+        let begin = |hosts: [usize; 2]| Rivals {
+            files: [(); 3].map(|()| Keys::only("old").text()),
+            runs: hosts.map(|host| (host, None, 0)),
+        };
+        let mut open = Vec::from([[0, 0], [0, 1], [0, 2], [1, 2], [2, 2]].map(begin));
+        let mut seen = std::collections::BTreeSet::new();
+        while let Some(state) = open.pop() {
+            if !seen.insert(state.clone()) {
+                continue;
+            }
+            let accepts = |one, other| state.keys(one).accepted().any(|key| key == state.keys(other).current);
+            assert!((0..9).all(|pair| accepts(pair / 3, pair % 3)), "{:?} {:?}", state.files, state.runs);
+            open.extend((0..2).filter_map(|run| state.after_step_of(run)));
+
+            // Both runs die here, and the operator does what the refusal says.
+            let again = Rivals { runs: [(0, None, 0), (0, None, 0)], ..state.clone() };
+            let end = std::iter::successors(Some(again), |it| it.after_step_of(0)).last().unwrap();
+            let is_done = |keys: Keys| keys.other.is_none() && Some(keys.current) == end.runs[0].1;
+            assert!((0..3).all(|host| is_done(end.keys(host))), "{:?} ends in {:?}", state.files, end.files);
+        }
     }
 
     #[test]

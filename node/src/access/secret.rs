@@ -112,6 +112,9 @@ impl Secret {
     pub fn change(&self, step: Step, new: &str) -> anyhow::Result<()> {
         let path = self.file.as_ref().context("its secret stands in its configuration: move it into a `secretFile`")?;
         let _reading = READING.lock();
+        // A host's servers share the file. The lock is on its folder, because the file is replaced.
+        let folder = std::fs::File::open(path.canonicalize()?.with_file_name("."))?;
+        folder.lock().with_context(|| format!("{}: its folder cannot be locked", path.display()))?;
         let keys = read(path)?.after(step, new)?;
         write(path, &keys).with_context(|| format!("{}: cannot be replaced", path.display()))?;
         self.keys.replace(keys);
