@@ -14,9 +14,10 @@ pub fn of_broker(config: &broker::Config) -> anyhow::Result<ExtraRoutes> {
     routes(&config.tls, config.secret()?, config.access.published().chain(config.broker_ip1.clone()))
 }
 
-pub fn of_controller(config: &controller::Config) -> anyhow::Result<ExtraRoutes> {
+pub fn of_controller(config: &controller::Config) -> anyhow::Result<controller::Pages> {
     let secret = config.access.secret().map_err(anyhow::Error::msg)?;
-    routes(&config.tls, secret, config.access.published().chain([config.peers()?.own_address().to_owned()]))
+    let names = config.access.published().chain([config.peers()?.own_address().to_owned()]);
+    Ok(controller::Pages { routes: routes(&config.tls, secret, names)?, users: None })
 }
 
 fn routes(tls: &Settings, secret: Option<Secret>, names: impl Iterator<Item = String>) -> anyhow::Result<ExtraRoutes> {

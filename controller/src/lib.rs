@@ -46,7 +46,7 @@ use arc_swap::ArcSwap;
 use database::Engine;
 use node::access::Access;
 use node::fair_semaphore::FairSemaphore;
-use node::listener::{ExtraRoutes, Listener};
+use node::listener::{ExtraRoutes, Listener, Login};
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, ClientOptions, Signing};
 use node::tls::Tls;
@@ -62,6 +62,14 @@ use tracing::{error, info, warn};
 /// Views and changes of leadership that may wait for the monitor. With more of them the Raft thread waits.
 const EVENTS: usize = 16_384;
 
+/// What the controller's process adds to its HTTP pages.
+#[derive(Clone, Default)]
+pub struct Pages {
+    pub routes: ExtraRoutes,
+    /// Who may read all pages without the secret. The controller itself knows no users.
+    pub users: Option<Login>,
+}
+
 /// A running controller.
 pub struct Running {
     /// The address on which the controller listens.
@@ -70,7 +78,7 @@ pub struct Running {
     pub raft: raft::Raft,
     config: Arc<ArcSwap<Config>>,
     engine: &'static dyn Engine,
-    routes: ExtraRoutes,
+    pages: Pages,
     ended: JoinHandle<Option<String>>,
     server: JoinHandle<()>,
     stop: CancellationToken,
@@ -103,7 +111,7 @@ impl Running {
     /// Waits until the controller has stopped, and returns `None`. If the others refuse it because its disk is new, it
     /// joins them as a new member, and this returns it as soon as it serves again. Fails if it had to give up.
     pub async fn rejoined(self) -> anyhow::Result<Option<Running>> {
-        let Running { raft, config, engine, routes, mut ended, server, stop, stop_for_good, .. } = self;
+        let Running { raft, config, engine, pages, mut ended, server, stop, stop_for_good, .. } = self;
         let why = tokio::select! {
             why = &mut ended => why,
             () = stop.cancelled() => {
@@ -118,7 +126,7 @@ impl Running {
         match why.context("the controller's task panicked")? {
             None => Ok(None),
             Some(_) if raft.was_refused_without_log() => {
-                start_as_new_member(config, engine, routes, stop_for_good).await
+                start_as_new_member(config, engine, pages, stop_for_good).await
             }
             Some(why) => anyhow::bail!("controller stopped: {why}"),
         }
@@ -130,14 +138,14 @@ impl Running {
 async fn start_as_new_member(
     config: Config,
     engine: &'static dyn Engine,
-    routes: ExtraRoutes,
+    pages: Pages,
     stop: CancellationToken,
 ) -> anyhow::Result<Option<Running>> {
     warn!("the others know this controller with another disk: it joins them as a new member and copies their state");
     let path = config.store_path();
     let forgotten = tokio::task::spawn_blocking(move || raft::DataDirectory::forget_identity(engine, &path)).await;
     forgotten.context("emptying the data directory")??;
-    match start_with(Config { controller_join: true, ..config }, engine, routes, stop.clone(), || ()).await {
+    match start_with(Config { controller_join: true, ..config }, engine, pages, stop.clone(), || ()).await {
         Err(_) if stop.is_cancelled() => Ok(None),
         started => started.map(Some),
     }
@@ -146,15 +154,15 @@ async fn start_as_new_member(
 /// Checks the configuration, binds the port, opens the data directory with `engine` and starts Raft. Fails if one of
 /// these fails. The controller serves requests when this returns, and the group may elect a leader a moment later.
 pub async fn start(config: Config, engine: &'static dyn Engine, stop: CancellationToken) -> anyhow::Result<Running> {
-    start_with(config, engine, ExtraRoutes::default(), stop, || ()).await
+    start_with(config, engine, Pages::default(), stop, || ()).await
 }
 
-/// Like [`start`], and serves `routes` over HTTP too. Calls `waits` before the controller waits to join its group,
+/// Like [`start`], and serves `pages` over HTTP too. Calls `waits` before the controller waits to join its group,
 /// which may last until an operator adds it.
 pub async fn start_with(
     config: Config,
     engine: &'static dyn Engine,
-    routes: ExtraRoutes,
+    pages: Pages,
     stop: CancellationToken,
     waits: fn(),
 ) -> anyhow::Result<Running> {
@@ -178,7 +186,7 @@ pub async fn start_with(
         wanted: wanted.clone(),
         names: names.clone(),
     };
-    let limits = rpc::limits(&config, wanted.clone())?;
+    let limits = rpc::limits(&config, wanted.clone(), pages.users.clone())?;
     let access = rpc::ControllerAccess::new(Access::new(wanted, names).with_tls(&tls), readers);
     let (stop, stop_for_good) = (stop.child_token(), stop);
     let others: Vec<String> = peers.others().into_values().collect();
@@ -236,9 +244,9 @@ pub async fn start_with(
         questions: FairSemaphore::new(rpc::QUESTIONS),
         large_questions: FairSemaphore::new(1),
     });
-    let router = routes.added_to(status::routes(router, service.clone()));
+    let router = pages.routes.added_to(status::routes(router, service.clone()));
     let server = tokio::spawn(listener.serve(Arc::new(rpc::Rpc(service)), Some(router), limits, stop.clone()));
-    let running = Running { local, raft, config, engine, routes, ended, server, stop, stop_for_good };
+    let running = Running { local, raft, config, engine, pages, ended, server, stop, stop_for_good };
     match second_group {
         Some(check) => running.without_second_group(check).await,
         None => Ok(running),

@@ -46,12 +46,14 @@ pub(crate) const QUESTIONS: usize = 64;
 const LARGE_QUESTION: usize = 1 << 10;
 
 /// Controllers answer within milliseconds, so few requests wait.
-pub(crate) fn limits(config: &Config, wanted: Option<Secret>) -> anyhow::Result<Limits> {
+pub(crate) fn limits(config: &Config, wanted: Option<Secret>, users: Option<Login>) -> anyhow::Result<Limits> {
+    let login = |secret: Secret| -> Login {
+        Arc::new(move |name, key| secret.is_login(name, key) || users.as_ref().is_some_and(|has| has(name, key)))
+    };
     let gate = Gate {
         networks: config.access.trusted_networks().map_err(anyhow::Error::msg)?.into(),
         checked_path: wanted.as_ref().map(|_| "/baton.raft.v1.RaftTransport/"),
-        // A controller knows no users.
-        login: wanted.map(|secret| Arc::new(move |name: &str, key: &str| secret.is_login(name, key)) as Login),
+        login: wanted.map(login),
         checks_calls: false,
     };
     Ok(Limits { in_flight: 256, address_memory: 32 << 20, gate, ..Limits::default() })

@@ -6,8 +6,8 @@
 
 use crate::on_demand;
 use crate::registry::Registry;
-use crate::users::{Scope, Users};
-use auth::{Principal, audit, only_reads};
+use crate::users::{Scope, Users, refusal};
+use auth::{Principal, Refusal, audit, only_reads};
 use node::access::Access;
 use node::remoting::{Client, Connection, Handler, Reply};
 use proto::code::request::*;
@@ -20,8 +20,9 @@ use std::sync::Arc;
 const CLUSTER: &str = "clusterName";
 
 /// Passes requests on to the registry, unless they need a signature and have no valid one.
+#[derive(Clone)]
 pub(crate) struct Guard {
-    pub access: Access,
+    pub access: Arc<Access>,
     /// `None`: all trusted hosts may read.
     pub users: Option<Arc<Users>>,
     pub registry: Registry,
@@ -29,16 +30,36 @@ pub(crate) struct Guard {
     pub creates_topics: Option<Client>,
 }
 
+type Admission = Result<(Principal, Scope), Denial>;
+
+enum Denial {
+    /// The request is refused, or asks for a challenge.
+    Answer(Frame),
+    /// The users refuse it, as far as this nameserver knows them.
+    ByUsers(Refusal),
+}
+
+impl From<Frame> for Denial {
+    fn from(answer: Frame) -> Denial {
+        Denial::Answer(answer)
+    }
+}
+
 impl Handler for Guard {
     fn handle(&self, connection: &Arc<Connection>, request: Frame) -> Reply {
         if request.code == BATON_CHANGE_SECRET {
             return audit::change_secret(&self.access, connection, request);
         }
-        match self.admit(connection, &request) {
-            Ok((principal, scope)) => {
-                audit::admitted(connection, request, &principal, |it| self.execute(connection, it, scope))
+        match (self.admit(connection, &request), &self.users) {
+            // A user, a password or a right works here as soon as the command that gave it has returned.
+            (Err(Denial::ByUsers(why)), Some(users)) if !matches!(why, Refusal::NoName | Refusal::Undecodable) => {
+                let (guard, users, connection) = (self.clone(), users.clone(), connection.clone());
+                Reply::Later(Box::pin(async move {
+                    users.refresh().await;
+                    answer(guard.reply(guard.admit(&connection, &request), &connection, request)).await
+                }))
             }
-            Err(answer) => audit::refused(connection, request, |_| Reply::Now(answer)),
+            (admission, _) => self.reply(admission, connection, request),
         }
     }
 
@@ -48,8 +69,18 @@ impl Handler for Guard {
 }
 
 impl Guard {
-    /// An `Err` is the answer to a request that is refused, or that asks for a challenge.
-    fn admit(&self, connection: &Connection, request: &Frame) -> Result<(Principal, Scope), Frame> {
+    fn reply(&self, admission: Admission, connection: &Arc<Connection>, request: Frame) -> Reply {
+        let answer = match admission {
+            Ok((principal, scope)) => {
+                return audit::admitted(connection, request, &principal, |it| self.execute(connection, it, scope));
+            }
+            Err(Denial::Answer(answer)) => answer,
+            Err(Denial::ByUsers(why)) => refusal(connection, &request, &why),
+        };
+        audit::refused(connection, request, |_| Reply::Now(answer))
+    }
+
+    fn admit(&self, connection: &Connection, request: &Frame) -> Admission {
         let admitted = match &self.users {
             Some(_) if request.code == BATON_CHALLENGE && !self.access.knows(request) => {
                 let why = "this access key is not the brokers': sign each request as RocketMQ's clients do";
@@ -72,7 +103,7 @@ impl Guard {
         Ok((admitted?, Scope::Everywhere))
     }
 
-    fn admit_user(&self, users: &Users, connection: &Connection, request: &Frame) -> Result<(Principal, Scope), Frame> {
+    fn admit_user(&self, users: &Users, connection: &Connection, request: &Frame) -> Admission {
         if let Some(principal) = Principal::by_session(&self.access, connection, request) {
             return Ok((principal, Scope::Everywhere));
         }
@@ -81,14 +112,15 @@ impl Guard {
             && Principal::unauthenticated(request).name().is_none()
             && let Some(refusal) = self.access.refuse(connection, request)
         {
-            return Err(refusal);
+            return Err(refusal.into());
         }
         check_size(request)?;
         if only_reads(request.code) {
-            return users.admit_reader(connection, request).map(|principal| (principal, Scope::Everywhere));
+            return Ok((users.admit_reader(connection, request).map_err(Denial::ByUsers)?, Scope::Everywhere));
         }
-        let admitted = users.admit_super_user(connection, request, self.named_cluster(request).as_deref())?;
-        cut(request).map_or(Ok(admitted), Err)
+        let admitted = users.admit_super_user(connection, request, self.named_cluster(request).as_deref());
+        let admitted = admitted.map_err(Denial::ByUsers)?;
+        cut(request).map_or(Ok(admitted), |refusal| Err(refusal.into()))
     }
 
     /// The cluster that a change names, by itself or by one of its broker sets.
@@ -120,17 +152,21 @@ impl Guard {
         let replies: Vec<Reply> = clusters.into_iter().map(delete).collect();
         Reply::Later(Box::pin(async move {
             for reply in replies {
-                let answer = match reply {
-                    Reply::Now(answer) => answer,
-                    Reply::Later(answer) => answer.await,
-                    Reply::None => continue,
-                };
+                let answer = answer(reply).await;
                 if answer.code != response::SUCCESS {
                     return answer;
                 }
             }
             Frame::response(response::SUCCESS)
         }))
+    }
+}
+
+async fn answer(reply: Reply) -> Frame {
+    match reply {
+        Reply::Now(answer) => answer,
+        Reply::Later(answer) => answer.await,
+        Reply::None => Frame::response(response::SUCCESS),
     }
 }
 

@@ -50,10 +50,16 @@ const NO_GRPC: &str = "this is a nameserver, which serves no gRPC: give the SDK 
 pub struct Running {
     /// The address on which the nameserver listens. If port 0 was configured, this has the real port.
     pub address: SocketAddr,
+    users: Option<Arc<Users>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl Running {
+    /// Who may read this nameserver's pages. `None` if it knows no users.
+    pub fn login(&self) -> Option<Login> {
+        self.users.clone().map(Users::login)
+    }
+
     /// Returns when the token given to [`start`] is cancelled and every connection is closed. Fails if a part of the
     /// server has died.
     pub async fn finished(self) -> anyhow::Result<()> {
@@ -92,8 +98,7 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     let wanted = secret.filter(|_| checks_users || settings.demands_secret());
     let access = Access::new(wanted, settings.published().collect()).with_tls(&tls);
     let networks = settings.trusted_networks().map_err(anyhow::Error::msg)?.into();
-    let login =
-        users.clone().map(|users| Arc::new(move |name: &str, password: &str| users.has(name, password)) as Login);
+    let login = users.clone().map(Users::login);
     let named = config.peers();
     let (warm, longest_wait) = (CancellationToken::new(), config.wait_seconds_for_service.saturating_mul(1000));
     let creates_topics = config.creates_topics.then(|| Client::new(options.clone()));
@@ -114,10 +119,10 @@ pub async fn start_with(config: Config, routes: ExtraRoutes, stop: CancellationT
     if let Some(users) = users.clone() {
         tasks.push(tokio::spawn(users.follow(registry.clone(), Client::new(options), stop.clone())));
     }
-    let guard = Arc::new(access::Guard { access, users, registry, creates_topics });
+    let guard = Arc::new(access::Guard { access: Arc::new(access), users: users.clone(), registry, creates_topics });
     tasks.push(tokio::spawn(listener.serve(guard, Some(http), limits, stop)));
     tracing::info!(%address, kv_config = %kv_path.display(), "nameserver serves");
-    Ok(Running { address, tasks })
+    Ok(Running { address, users, tasks })
 }
 
 /// Takes the routes of the peers, if there are any.

@@ -10,6 +10,7 @@ use auth::{Authorization, Directory, Principal, Received, Refusal, Rules, User, 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use node::access::Secret;
+use node::listener::Login;
 use node::log_limiter::LogLimiter;
 use node::remoting::{Client, Connection};
 use proto::code::{request, response};
@@ -18,14 +19,19 @@ use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-/// How often the brokers are asked. An unknown user is looked for at once, but not more often than `SOONEST`.
+/// How often the brokers are asked. They are also asked before a refusal, but not more often than `SOONEST`.
 const PERIOD: Duration = Duration::from_secs(3);
 const SOONEST: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// A master that hangs must not keep a client from learning why it is refused. Clients wait 3 s.
+const MAX_REFUSAL_DELAY: Duration = Duration::from_secs(2);
+/// A proxy's clients share one connection, which those with a wrong password must not fill.
+const MAX_DELAYED_REFUSALS: usize = crate::CHANGES / 2;
 
 static REFUSED: LogLimiter = LogLimiter::new();
 static NOT_TOLD: LogLimiter = LogLimiter::new();
@@ -51,6 +57,15 @@ pub(crate) struct Users {
     /// The users of each broker set, with its cluster. Equal ones are here once, because each costs a signature check.
     sets: ArcSwap<Vec<(String, Source, Directory)>>,
     unknown: Notify,
+    /// When the brokers were asked for what `sets` has.
+    asked_at: watch::Sender<Option<Instant>>,
+    delayed_refusals: Semaphore,
+}
+
+impl std::fmt::Debug for Users {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Users").finish_non_exhaustive()
+    }
 }
 
 /// Where an admitted change may have its effect.
@@ -68,18 +83,23 @@ impl Users {
         let secret = secret.is_password().then(|| secret.credentials());
         let own = secret.iter().map(|(name, password)| User::new(name, password, UserType::Super).info());
         let own = Directory::new(own.collect(), Vec::new()).unwrap_or_default();
-        Users { reading, own, secret, sets: ArcSwap::default(), unknown: Notify::new() }
+        let (asked_at, delayed_refusals) = (watch::Sender::new(None), Semaphore::new(MAX_DELAYED_REFUSALS));
+        Users { reading, own, secret, sets: ArcSwap::default(), unknown: Notify::new(), asked_at, delayed_refusals }
     }
 
-    /// Whether one broker set has such a user.
-    pub(crate) fn has(&self, name: &str, password: &str) -> bool {
+    /// Admits the users of all broker sets to pages.
+    pub(crate) fn login(self: Arc<Users>) -> Login {
+        Arc::new(move |name, password| self.has(name, password))
+    }
+
+    fn has(&self, name: &str, password: &str) -> bool {
         let sets = self.sets.load();
         let mut directories = sets.iter().map(|(_, _, directory)| directory).chain([&self.own]);
         directories.any(|directory| directory.user(name).is_some_and(|user| user.has_password(password)))
     }
 
-    /// Admits a question that a user with the necessary rights has signed. An `Err` is the refusal.
-    pub(crate) fn admit_reader(&self, connection: &Connection, command: &Frame) -> Result<Principal, Frame> {
+    /// Admits a question that a user with the necessary rights has signed.
+    pub(crate) fn admit_reader(&self, connection: &Connection, command: &Frame) -> Result<Principal, Refusal> {
         let received = Received::without_store(command, connection.source.ip());
         let mut why = match self.reading.admit(&self.own, &received) {
             Ok(principal) => return Ok(principal),
@@ -91,16 +111,16 @@ impl Users {
                 Err(here) => why = closer(why, here),
             }
         }
-        Err(self.refuse(connection, command, &why))
+        Err(why)
     }
 
-    /// Admits a change that a super user has signed, of the cluster `named` if there is one. An `Err` is the refusal.
+    /// Admits a change that a super user has signed, of the cluster `named` if there is one.
     pub(crate) fn admit_super_user(
         &self,
         connection: &Connection,
         command: &Frame,
         named: Option<&str>,
-    ) -> Result<(Principal, Scope), Frame> {
+    ) -> Result<(Principal, Scope), Refusal> {
         let from = connection.source.ip();
         let (rules, received) = (Rules::default(), Received::without_store(command, from));
         let mut why = match rules.admit(&self.own, &received) {
@@ -125,17 +145,15 @@ impl Users {
                 Err(here) => why = closer(why, here),
             }
         }
-        Ok((admitted.ok_or_else(|| self.refuse(connection, command, &why))?, Scope::Clusters(clusters)))
+        Ok((admitted.ok_or(why)?, Scope::Clusters(clusters)))
     }
 
-    fn refuse(&self, connection: &Connection, command: &Frame, why: &Refusal) -> Frame {
-        // The name may also be new in one set, and have another password in the others.
-        if matches!(why, Refusal::Unknown(_) | Refusal::Signature) {
-            self.unknown.notify_one();
-        }
-        let (peer, code) = (connection.source, command.code);
-        REFUSED.log(|suppressed| warn!(%peer, code, %why, suppressed, "refused a client"));
-        Frame::error(response::NO_PERMISSION, why.to_string())
+    /// Returns when the users are newer than this call, unless that takes too long or too many wait for it.
+    pub(crate) async fn refresh(&self) {
+        let (now, mut asked_at) = (Some(Instant::now()), self.asked_at.subscribe());
+        self.unknown.notify_one();
+        let Ok(_permit) = self.delayed_refusals.try_acquire() else { return };
+        let _or_they_stay = tokio::time::timeout(MAX_REFUSAL_DELAY, asked_at.wait_for(|at| *at >= now)).await.is_ok();
     }
 
     /// Asks the masters again and again, until stopped.
@@ -143,14 +161,23 @@ impl Users {
         let asking = async {
             let mut told = Told::new();
             loop {
+                let began = Instant::now();
                 ask(&registry, &client, self.secret.as_ref(), &mut told).await;
                 self.sets.store(Arc::new(with_clusters(&told, &registry)));
+                self.asked_at.send_replace(Some(began));
                 tokio::time::sleep(SOONEST).await;
                 let _asked_for = tokio::time::timeout(PERIOD, self.unknown.notified()).await;
             }
         };
         stop.run_until_cancelled(asking).await;
     }
+}
+
+/// The answer to a request that no user has signed who may make it.
+pub(crate) fn refusal(connection: &Connection, command: &Frame, why: &Refusal) -> Frame {
+    let (peer, code) = (connection.source, command.code);
+    REFUSED.log(|suppressed| warn!(%peer, code, %why, suppressed, "refused a client"));
+    Frame::error(response::NO_PERMISSION, why.to_string())
 }
 
 /// Of the refusals by two broker sets, the one that tells the user more.

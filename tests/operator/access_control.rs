@@ -93,7 +93,7 @@ fn one_command_makes_a_working_user_whose_password_is_printed_only_on_demand() {
         let ran = run(&cluster, ADMIN, &create);
         assert!(ran.status.success() && !text(&ran).contains("note:"), "{}", text(&ran));
     }
-    wait_until("the user sends", TIMEOUT, || sends(&cluster, "hush-hush"));
+    assert!(sends(&cluster, "hush-hush"));
     // Only a group that is owed the topic's messages can give them up.
     succeeds(&cluster, ADMIN, "deleteConsumerOffset -g billing -t orders");
     assert!(!run(&cluster, ADMIN, "deleteConsumerOffset -g billing -t orders").status.success());
@@ -116,8 +116,7 @@ fn an_old_password_works_through_a_failover_until_it_is_dropped() {
     succeeds(&cluster, ADMIN, &format!("updateTopic -c {CLUSTER_NAME} -t orders"));
     succeeds(&cluster, ADMIN, &format!("createUser {shop} -p old --allow Topic:orders"));
     succeeds(&cluster, ADMIN, &format!("updateUser {shop} -p new --keepOldPassword"));
-    wait_until("the new password works", TIMEOUT, || sends(&cluster, "new"));
-    assert!(sends(&cluster, "old"));
+    assert!(sends(&cluster, "new") && sends(&cluster, "old"));
     let listed = text(&run(&cluster, ADMIN, &format!("listUser -c {CLUSTER_NAME}")));
     assert!(listed.contains("the old password of shop works too"), "{listed}");
 

@@ -39,6 +39,14 @@ capture.write(b"ready")
 while True: capture.write(cable.recv(1 << 16))' &
 until [ -s capture ]; do sleep 0.05; done"#;
 
+/// Takes a URL and a login.
+const HTTP_STATUS: &str = r#"python3 -c '
+import base64, http.client, ssl, sys
+_, _, server, path = sys.argv[1].split("/")
+connection = http.client.HTTPSConnection(server, context=ssl.create_default_context(cafile="/etc/baton/ca.pem"))
+connection.request("GET", "/" + path, headers={"Authorization": b"Basic " + base64.b64encode(sys.argv[2].encode())})
+print(connection.getresponse().status)'"#;
+
 struct Site {
     hosts: [Terminal; 5],
     network: Network,
@@ -136,6 +144,23 @@ impl Site {
         }
     }
 
+    fn one_user_reads_the_metrics_of_all_servers(&mut self) {
+        for port in [9876, 9878, 10911] {
+            let url = format!("https://{}:{port}/metrics", self.network.ip("b"));
+            let mut status =
+                |password| self.hosts[3].types(&format!("{HTTP_STATUS} {url} shop:{password}")).trim().to_owned();
+            assert_eq!([status("change-me"), status("wrong")], ["200", "401"], "{url}");
+        }
+    }
+
+    fn the_proxies_sign_their_questions(&mut self) {
+        for host in &mut self.hosts[..3] {
+            let log = host.types("cat servers.log");
+            let is_refusal = |line: &&str| line.contains("code=31060") && line.contains("username cannot be null");
+            assert_eq!(log.lines().find(is_refusal), None);
+        }
+    }
+
     fn strangers_get_nothing(&self) {
         let trusting = |host, file| ClientTls::trusting(&self.path(host, file)).expect("an authority");
         let address = |host: usize, port: u16| format!("{}:{port}", self.network.ip(HOSTS[host]));
@@ -165,6 +190,13 @@ impl Site {
         load.goes_on();
         let said = self.hosts[1].types(&once(&format!("BATON_PROFILE=old/profile.yml {IN_SYNC}")));
         assert!(said.contains("does not fit the secret"), "{said}");
+
+        // One of two changes at once may be refused. No host is locked out, so each can make the next change.
+        self.hosts[1].types("baton rotate-secret > rotation.log 2>&1 &");
+        self.hosts[2].types("baton rotate-secret || true");
+        self.hosts[1].types("wait $! || true");
+        assert!(self.hosts[0].types("baton rotate-secret").contains("These 9 servers have a new secret"));
+        load.goes_on();
 
         for host in 0..3 {
             self.follow(host, SECURITY, "Certificates", 0);
@@ -233,6 +265,8 @@ fn a_cluster_is_set_up_closed_gets_new_credentials_under_load_and_survives_a_los
     site.set_up();
     site.check();
     site.javas_clients_log_in();
+    site.one_user_reads_the_metrics_of_all_servers();
+    site.the_proxies_sign_their_questions();
     site.strangers_get_nothing();
     site.credentials_change_under_load();
     site.a_disk_is_replaced();
@@ -267,17 +301,27 @@ fn a_further_set_joins_with_one_command_and_has_the_applied_topics() {
     let Some(network) = Network::of(&["a", "b"]) else { return };
     let folder = tempfile::Builder::new().prefix("baton-folder-").tempdir().expect("temporary folder");
     let [mut first, mut further] = ["a", "b"].map(|name| Terminal::open_on(&network, folder.path(), name));
-    let said = first.types(&format!("baton init --hosts {} --dir node", network.ip("a")));
-    let join = said.lines().map(str::trim).find(|line| line.starts_with("baton join ")).expect("the token");
+    let join_command = |first: &mut Terminal| {
+        let said = first.types(&format!("baton init --hosts {} --dir node", network.ip("a")));
+        let join = said.lines().map(str::trim).find(|line| line.starts_with("baton join ")).expect("the token");
+        format!("{join} --set broker-b --host {} --zone west --dir node", network.ip("b"))
+    };
+    let outdated = join_command(&mut first);
     let run = "baton run --dir node >> node.log 2>&1 &\nexport BATON_PROFILE=$PWD/node/profile.yml";
     first.types(run);
     first.types("echo 'topics: [{name: orders}]' > cluster.yaml");
     first.until("baton apply -f cluster.yaml || true", |said| said.contains("matches the file"));
 
-    let token = join.split(' ').nth(2).expect("a token");
+    // The newer token wins, in whichever order they come.
+    first.types("baton rotate-secret");
+    further.types(&format!("{outdated}\n{}\n{outdated}\n{run}", join_command(&mut first)));
     let host = network.ip("b");
-    further.types(&format!("baton join {token} --set broker-b --host {host} --zone west --dir node\n{run}"));
     further.until("mqadmin sendMessage -t orders -b broker-b -i 0 -p first", |said| said.contains("SEND_OK"));
     let zone = further.types(&format!("mqadmin getBrokerConfig -b {host}:10911 | grep brokerZone"));
     assert!(zone.contains("west"), "{zone}");
+
+    further.types("kill %1; wait %1");
+    first.until("mqadmin clusterList || true", |said| !said.contains(&format!("{host}:10911")));
+    let said = first.types("command baton rotate-secret 2>&1 || true");
+    assert!(said.contains("broker set broker-b is down"), "{said}");
 }

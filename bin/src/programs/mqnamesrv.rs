@@ -32,7 +32,7 @@ pub fn main(rocksdb: &'static dyn Engine) -> ExitCode {
                 node::ownership::check(&config.store_path())?;
                 // These threads end with the process.
                 let threads = Box::leak(Box::new(runtime(2)?));
-                let console = crate::console::of_controller(&config)?;
+                let console = controller::Pages { users: running.login(), ..crate::console::of_controller(&config)? };
                 let starting = controller::start_with(config, rocksdb, console, stop.clone(), notify::ready);
                 let running = threads.spawn(starting).await??;
                 Some(threads.spawn(running.finished()))
