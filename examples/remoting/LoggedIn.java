@@ -19,6 +19,9 @@ public class LoggedIn {
         var login = new AclClientRPCHook(new SessionCredentials("shop", System.getenv("BATON_PASSWORD")));
         var producer = new DefaultMQProducer("shop", login);
         producer.setNamesrvAddr(args[0]);
+        // The first request also loads the classes for TLS, for which the default of 3 s can be too short.
+        producer.setMqClientApiTimeout(15_000);
+        producer.setSendMsgTimeout(15_000);
         producer.start();
         try {
             producer.send(new Message("orders", "hello from remoting".getBytes(UTF_8)));
