@@ -23,14 +23,15 @@ fn send(broker: &Node, body: &[u8], count: i64) -> Connection {
     connection
 }
 
-/// Elects `broker` with an operator's command while the old master lives. Returns the new epoch.
+/// Elects `broker` with an operator's command while the old master lives. Returns the new epoch, or `None` if the
+/// broker has left the SyncStateSet.
 #[track_caller]
-fn elect(cluster: &Cluster, broker: &Node) -> i32 {
+fn elect(cluster: &Cluster, broker: &Node) -> Option<i32> {
     wait_for("the one that was named is master", TIMEOUT, || {
         let set = cluster.replicas()?;
         let id = *set.addresses.iter().find(|it| *it.1 == broker.address)?.0;
-        if set.master_id == id {
-            return Some(set.master_epoch);
+        if set.master_id == id || !set.in_sync.contains(&id) {
+            return Some((set.master_id == id).then_some(set.master_epoch));
         }
         let leader = &cluster.controllers[cluster.leader()?].address;
         let _refused_for_a_while = queries::elect(leader, CLUSTER_NAME, BROKER_SET, id);
@@ -40,7 +41,14 @@ fn elect(cluster: &Cluster, broker: &Node) -> i32 {
 
 #[test]
 fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored() {
-    // With these keys no replica leaves the set, and the send to the master in between waits until the end.
+    // The master in between removes the first one after 500 ms without a connection, which no key changes. If the
+    // second election comes later, no epoch vanishes, and there is nothing to check.
+    assert!((0..5).any(|_| check_send_in_vanished_epoch().is_some()), "the second election always came too late");
+}
+
+/// `None` if no epoch has vanished.
+fn check_send_in_vanished_epoch() -> Option<()> {
+    // With these keys no connected replica leaves the set, and the send to the master in between waits until the end.
     let keys = [
         "haMaxTimeSlaveNotCatchup=120000",
         "haHousekeepingInterval=120000",
@@ -48,7 +56,7 @@ fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored(
         "forwardHoldMillis=60000",
     ];
     let spec = keys.into_iter().fold(ClusterSpec::default(), ClusterSpec::broker_key);
-    let Some(spec) = spec.on_a_network() else { return };
+    let Some(spec) = spec.on_a_network() else { return Some(()) };
     let cluster = Cluster::start(spec);
     let network = cluster.network().expect("hosts of their own");
     cluster.create_topic("orders", 1);
@@ -67,9 +75,9 @@ fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored(
     network.part(&[&first.name], &[&others[0].name, &others[1].name]);
     // The first master's log has to be longer than that of the master in between.
     let _unanswered = send(first, &[b'x'; 10_000], 10);
-    let vanishes = elect(&cluster, between);
+    let vanishes = elect(&cluster, between)?;
     let mut producer = send(between, BODY.as_bytes(), 1);
-    elect(&cluster, first);
+    elect(&cluster, first)?;
     network.heal();
 
     let answer = producer.receive(TIMEOUT).expect("an answer");
@@ -83,4 +91,5 @@ fn a_send_to_a_master_whose_epoch_vanished_is_acknowledged_only_if_it_is_stored(
         _ => assert!(copies <= 1, "{copies} copies; {answer:?}"),
     }
     cluster.assert_one_history();
+    Some(())
 }
