@@ -179,7 +179,8 @@ fn a_clean_stop_folds_the_journal_into_the_table() {
     assert!(broker.stop().success());
     assert_eq!(std::fs::read(&journal).expect("a journal"), b"");
     assert!(!journal.with_extension("journal.old").exists());
-    assert_eq!(std::fs::read_to_string(broker.store().join("format")).expect("a mark"), "4\n");
+    let mark = std::fs::read_to_string(broker.store().join("format")).expect("a mark");
+    assert_eq!(mark, format!("{}\n", proto::release::LOWEST_VERSION));
     assert_that_its_next_process_knows_the_answers(broker);
 }
 
